@@ -62,8 +62,8 @@ func examined(todo string, r *doctor.Report) string {
 	if slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return strings.HasSuffix(f.Check, "-filter") }) {
 		return "fix the firewall rules, see above"
 	}
-	return "doctor found no firewall rule that drops these packets, so the cause may be elsewhere. Check " +
-		"the switch port, then check all directors: clusterctl doctor --all"
+	return "doctor found no firewall rule on this host that drops these packets, so the cause may be " +
+		"elsewhere. Check the switch port, then check all directors: clusterctl doctor --all"
 }
 
 // AddConditions puts what status knows to be wrong with a director into a report.

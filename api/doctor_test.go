@@ -12,7 +12,7 @@ func TestConditionsInAnExamination(t *testing.T) {
 	for _, tt := range []struct{ todo, found, want string }{
 		{node.LetThrough, "vrrp-filter", "fix the firewall rules, see above"},
 		{node.LetThrough, "disk",
-			"doctor found no firewall rule that drops these packets, so the cause may be elsewhere. Check the switch port, then check all directors: clusterctl doctor --all"},
+			"doctor found no firewall rule on this host that drops these packets, so the cause may be elsewhere. Check the switch port, then check all directors: clusterctl doctor --all"},
 		{"clusterctl why VI_1", "vrrp-filter", "clusterctl why VI_1"},
 	} {
 		r := doctor.Report{Findings: []doctor.Finding{{Check: tt.found, Harm: doctor.Critical}}}

@@ -20,7 +20,8 @@ func (e *serverEditor) verify(was, is reading) error {
 	}
 	if len(was.cfg.VirtualServers) != len(is.cfg.VirtualServers) ||
 		e.expands && !reflect.DeepEqual(was.otherStatements(), is.otherStatements()) {
-		return refuseEdit(e.first, hintEditFile, "the edit would also change other blocks on %s", is.node)
+		return refuseEdit(e.first, hintEditFile, "cannot edit this block automatically, because that "+
+			"would also change other blocks in the configuration of %s", is.node)
 	}
 	for i, old := range was.cfg.VirtualServers {
 		v := is.cfg.VirtualServers[i]

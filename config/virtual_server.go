@@ -164,7 +164,7 @@ func method(field textOf, tunnel func(*decoder) **Tunnel) setter {
 		case t.Type == "gue" && t.Port == 0:
 			bad("add: port NUMBER", "a gue tunnel needs a port")
 		case t.Type != "gue" && t.Port != 0:
-			bad("remove the port", "a port is valid only for a gue tunnel, not for %s", t.Type)
+			bad("remove the port", "a tunnel port is valid only for a gue tunnel, not for %s", t.Type)
 		case t.Type == "ipip" && t.Csum != "":
 			bad("remove: "+t.Csum, "an ipip tunnel has no checksum")
 		case t.Type != "gue" && t.Csum == "remcsum":

@@ -168,7 +168,7 @@ func (e Encap) validate() error {
 	case e.Type == GUE && e.Port == 0:
 		return errors.New("a gue tunnel needs a port")
 	case e.Type != GUE && e.Port != 0:
-		return fmt.Errorf("a port is valid only for a gue tunnel, not for %s", e.Type)
+		return fmt.Errorf("a tunnel port is valid only for a gue tunnel, not for %s", e.Type)
 	case e.Type == IPIP && e.Checksum != NoChecksum, e.Type == GRE && e.Checksum == RemoteChecksum:
 		return fmt.Errorf("%s is not valid for a tunnel of type %s", nameOf(checksumOptions, e.Checksum, "checksum"), e.Type)
 	}

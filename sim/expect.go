@@ -22,7 +22,7 @@ func (b backend) vip(named netip.Addr) (netip.Addr, error) {
 	case named.IsValid():
 		return named, nil
 	case len(vips) != 1:
-		return named, fmt.Errorf("select a VIP with vip=: expected one of %v", vips)
+		return named, fmt.Errorf("add vip=ADDRESS to this line; the VIPs are %v", vips)
 	}
 	return vips[0], nil
 }

@@ -119,7 +119,7 @@ func (b backend) ExpectVia(c scenario.Via) (string, error) {
 	case !vip.IsValid() && len(g.vips) == 1:
 		vip = g.vips[0]
 	case !slices.Contains(g.vips, vip):
-		return "", fmt.Errorf("select an announced VIP with vip=: expected one of %v", g.vips)
+		return "", fmt.Errorf("add vip=ADDRESS to this line; the announced VIPs are %v", g.vips)
 	}
 	since, hops := g.history.Since(vip, c.Holds)
 	is, took := fmt.Sprintf("%s routes %v via %s", g.Name, vip, scenario.Owners(hops)), since-b.mark

@@ -67,7 +67,7 @@ var categories = []category{
 		"they list the members that were removed from the old cluster; the new cluster does not need them"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false,
-		"not needed, because old logins are not valid in the new cluster"},
+		"not needed, because all dashboard sessions end with the old cluster"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
 		"the new cluster generates new keys, in case the old hosts are compromised"},
 	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire new leases"},

@@ -357,8 +357,8 @@ func (m *Messenger) conditions() {
 		if len(relayed) > 0 {
 			says = append(says, "this director cannot deliver notifications by "+
 				strings.Join(relayed, "; "))
-			c.Todo = cmp.Or(c.Todo, "make the destination reachable from this director; then run "+
-				"clusterctl notify test here")
+			c.Todo = cmp.Or(c.Todo, "make the destination reachable from this director; then check with: "+
+				"clusterctl notify test")
 		}
 		if len(throttled) > 0 {
 			says = append(says, "notifications are delayed by the rate limit of "+strings.Join(throttled, ", "))

@@ -427,8 +427,9 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 		s.note(Degraded, n.Name, n.Name+": "+text, todo)
 	}
 	if st.StoreError != "" {
-		bad("the store is not open ("+st.StoreError+")", "on "+n.Name+": find the cause with df and "+
-			"journalctl -u clusterd, and fix it; clusterd retries automatically")
+		bad("the store is not open ("+st.StoreError+")", "on "+n.Name+`: fix the cause (see df and `+
+			`journalctl -u clusterd); clusterd retries automatically. If the store is damaged, see `+
+			`"Rejoin a director" in docs/incidents.md`)
 	}
 	s.judgeRefused(n.Name, st.Store.Refused)
 	if g := st.Generation; g.Error != "" {
@@ -477,9 +478,8 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 	for _, x := range list {
 		switch {
 		case x.Late:
-			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s (%s). These raft "+
-				"messages are out of date, probably delayed by a stall or "+
-				"a network outage", name, x.Member, x.Reason), x.Todo)
+			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s (%s). This is usually "+
+				"temporary, after a stall or a network outage", name, x.Member, x.Reason), x.Todo)
 		case x.Member != "":
 			// It is well itself, and any member can bring it to that.
 			s.note(Degraded, name, fmt.Sprintf("%s: rejecting messages from %s: %s", name, x.Member,

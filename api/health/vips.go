@@ -457,7 +457,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		if len(unfit) == len(cs) {
 			todo = "fix the fault on at least one director (see below)"
 		} else if len(unfit) > 0 {
-			todo = "an election takes a few seconds; if this persists, see the faults below"
+			todo = "wait a few seconds for another director to take over; if none does, fix the faults below"
 		}
 		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER%s", l.Instance, why), todo)
 	}

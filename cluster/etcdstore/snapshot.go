@@ -76,8 +76,7 @@ func (s *replica[M]) leap(ctx context.Context) error {
 	for id, p := range s.waiters {
 		if p.sent > 0 { // whether it is in the snapshot cannot be seen
 			delete(s.waiters, id)
-			p.done <- outcome{err: fmt.Errorf("%w. This member was lagging behind the cluster, so it "+
-				"cannot tell whether its write to the store succeeded", cluster.ErrTimeout)}
+			p.done <- outcome{err: fmt.Errorf("%w. This member was lagging behind the cluster", cluster.ErrTimeout)}
 		}
 	}
 	now := s.Roster

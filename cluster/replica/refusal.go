@@ -87,8 +87,9 @@ const (
 const (
 	awaitLate = "this usually clears within a minute. If it does not, log in to %[1]s and check its load " +
 		"(top) and its network (clusterctl status)"
-	findLate = "log in to %[1]s and check its load (top) and its network (clusterctl status). If both are " +
-		"fine, the host may be compromised, so run clusterctl member remove %[1]s"
+	findLate = "log in to %[1]s and check its load (top) and its network (clusterctl status). If neither " +
+		"explains the messages, %[1]s may be compromised. To remove it, run on another director: " +
+		"clusterctl member remove %[1]s"
 )
 
 func (r *Replica) sender(id uint64) *sender {

@@ -53,8 +53,8 @@ type Move struct {
 // LocalWarning describes LosesLocal.
 func (m Move) LocalWarning() string {
 	return fmt.Sprintf("warning: %[1]s has local changes that the VIPs' new owner lacks. After the move, "+
-		"those changes no longer apply, and VIPs added only on %[1]s go down. To apply the changes to all "+
-		"directors, run on %[1]s: clusterctl local adopt", m.From)
+		"those changes no longer apply, and VIPs added only on %[1]s go down. To keep the changes, first "+
+		"run on %[1]s: clusterctl local adopt", m.From)
 }
 
 // Refusal says why an order cannot be given, and what can be done.

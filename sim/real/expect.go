@@ -71,7 +71,7 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 	vip := c.VIP
 	if !vip.IsValid() {
 		if len(s.vips) != 1 {
-			return "", fmt.Errorf("select a VIP with vip=: expected one of %v", s.vips)
+			return "", fmt.Errorf("add vip=ADDRESS to this line; the VIPs are %v", s.vips)
 		}
 		vip = s.vips[0]
 	}

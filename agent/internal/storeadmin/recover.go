@@ -33,7 +33,7 @@ func (s *Service) HandleRecover(r *http.Request) (any, error) {
 	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
-	what := "recover: check the state of %s"
+	what := "recover (status check of %s)"
 	if req.Sure {
 		what = "recover without %s"
 	}

@@ -55,8 +55,7 @@ func Read(main string, src config.Source, node string, nodes []string) (trees ma
 			slices.Sort(ids)
 			ds = append(ds, config.Diagnostic{Severity: config.Info, Code: "unknown-config-id",
 				Pos: config.At(main, 0, 0),
-				Message: fmt.Sprintf("director %s gets only the shared settings, because no @NAME prefix "+
-					"in the file names it. The prefixes name only %s",
+				Message: fmt.Sprintf("the file has no @NAME line for director %s; its @NAME lines are for %s",
 					node, strings.Join(ids, ", "))})
 		}
 		if len(ids) == 0 {

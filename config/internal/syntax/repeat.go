@@ -93,7 +93,7 @@ func (r *reader) sequence(l Line, f *frame) bool {
 		return bad(open, usage, "a { is never closed")
 	}
 	if len(args) < 2 {
-		return bad(open, usage, "expected a variable name and at least one value")
+		return bad(open, usage, "the parentheses must contain a variable name and at least one value")
 	}
 	rep := &repetition{rest: l.slice(end+1, len(l.Text)).trimLeft()}
 	names := args[0]

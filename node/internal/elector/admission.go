@@ -172,7 +172,7 @@ func (e *Elector) otherList(i *instance, n vrrp.Note) {
 	e.recordCondition(event.Condition{Kind: event.EventVRRPOtherList, Subject: i.cfg.Name, Peer: n.Src.String(),
 		Text: fmt.Sprintf("%s advertises a different VIP list (%s) because it runs another "+
 			"configuration generation", who, n.Detail),
-		Todo: "find the director that is behind in the GENERATION column of clusterctl status. To let it " +
-			"catch up, make sure that clusterd runs there and that the firewall allows its cluster port"},
+		Todo: "run clusterctl status and find the director with the lowest GENERATION. On that director, " +
+			"check that clusterd is running and that the firewall allows the cluster port"},
 		i.m.MasterDownInterval(), evidenceRipe)
 }

@@ -44,7 +44,8 @@ A file with errors is read as keepalived 2.2.7 reads it, skipping invalid lines.
 Those lines become comments that give the reason, so the result passes check and
 behaves like the original. Only malformed times behave differently: keepalived
 reads "6;" or "6s" as 6 microseconds, but import writes 6 seconds and warns.
-advert_int is not corrected, because it must match the keepalived hosts.
+For advert_int, import writes the value that keepalived actually uses, because
+the interval must match on all routers.
 
 A file whose syntax was damaged by copying (line numbers, no-break spaces,
 full-width braces) is refused.`,

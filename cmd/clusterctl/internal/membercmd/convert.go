@@ -120,8 +120,8 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 		return api.Errorf(api.CodeUsage, "nothing was changed: naming this director %s instead of %s "+
 			"would change its settings (%s)",
 			f.opts.Name, oldName, changes[0]).WithHint("an @NAME line applies only to the director with " +
-			"that name. Edit the file so that the old and new names get the same settings, for " +
-			"example by repeating each such line with the new name. Then reload clusterd and try again")
+			"that name. Edit the file so that the old and new names get the same settings. Then " +
+			"reload clusterd and try again")
 	}
 	policy := statedir.PolicyPath(v.stateDir)
 	if _, err := os.Stat(policy); errors.Is(err, fs.ErrNotExist) && !f.unrestricted {

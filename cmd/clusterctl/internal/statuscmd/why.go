@@ -81,8 +81,7 @@ func showTransition(w io.Writer, s *why.Story) {
 		showEvidence(w, s)
 		return
 	case t.To == "MASTER" && s.From == t.Node:
-		console.Say(w, "%s returned to MASTER on %s at %s; no other owner was "+
-			"seen in between\n", console.Name(t.Instance), t.Node, at)
+		console.Say(w, "%s became MASTER again on %s at %s\n", console.Name(t.Instance), t.Node, at)
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
 	case s.DuringStall():
