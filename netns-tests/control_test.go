@@ -23,7 +23,7 @@ var controls = []control{
 	{"crash-loop", `(is owned by d2|has no owner), expected owner=d1`,
 		"after a restart, keepalived removes the VIP and waits for an election, whereas clusterd stays " +
 			"the owner"},
-	{"vip-deleted-by-hand", `too late: .*the limit within=1ms`,
+	{"vip-deleted-by-hand", `too late: .*limit: 1ms,`,
 		"the owner becomes BACKUP, and the VIP is missing until the next election"},
 	{"heal-owner-first", `c2 had an outage of [1-9]\.\d+s`,
 		"after a split brain, the lower-priority owner yields without a last advert, and clients keep " +

@@ -155,7 +155,7 @@ func TestRestoredDirectors(t *testing.T) {
 	// How much d1 knew to be committed when it was killed decides whether its store can go on with
 	// theirs.
 	switch {
-	case strings.Contains(said, "join again"):
+	case strings.Contains(said, "then rejoin d1"):
 		w.rejoin("d2", "d1")
 	case !strings.Contains(said, "clusterctl push"):
 		t.Errorf("no remedy in\n%s", said)

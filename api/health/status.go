@@ -435,8 +435,9 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	if g := st.Generation; g.Error != "" {
 		todo := "fix the cause on " + n.Name + "; clusterd retries automatically"
 		if g.Committed < g.Saved {
-			todo = fmt.Sprintf("decide which configuration all directors should run, and push it. The "+
-				"configurations saved on %s are in its state directory, under generations/", n.Name)
+			todo = fmt.Sprintf("decide which configuration all directors should run, and apply it with "+
+				"clusterctl push. The configurations saved on %s are in its state "+
+				"directory, under generations/", n.Name)
 		}
 		bad("cannot apply the active generation: "+g.Error, todo)
 	}
