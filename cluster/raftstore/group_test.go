@@ -149,7 +149,7 @@ func TestHelloOfOldMembers(t *testing.T) {
 	id := m.store.hello(0).Cluster
 	for _, c := range []struct{ hello, want string }{
 		{strings.Replace(old+"}", `"5"`, fmt.Sprintf("%q", fmt.Sprint(id)), 1), ""},
-		{`{"protocol":2,"group":"flows","cluster":"0","from":{"id":"7","name":"d7","address":"d7:1"},"to":"1","start":"9"}`, "the requested service (the store or connection sync) is not"},
+		{`{"protocol":2,"group":"flows","cluster":"0","from":{"id":"7","name":"d7","address":"d7:1"},"to":"1","start":"9"}`, "not running the requested service"},
 		{`{"protocol":2,"cluster":"0","from":{"id":"7","name":"d7","address":"d7:1"},"to":"1","start":"9"}`,
 			"uses protocol version 2, but " + m.self.Name + " uses version 1"},
 	} {

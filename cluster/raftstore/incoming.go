@@ -94,8 +94,7 @@ func remote(c net.Conn) string {
 }
 
 // unknownGroup is what a member is told that calls a group which is not here.
-const unknownGroup = "clusterd is running on that member, but the requested service (the store or " +
-	"connection sync) is not"
+const unknownGroup = "the remote member is not running the requested service (store or connection sync)"
 
 // readHello leaves a deadline for the answer.
 func readHello(conn net.Conn) (h hello, err error) {

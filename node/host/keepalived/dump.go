@@ -301,8 +301,7 @@ func writeHeard(b *strings.Builder, ours []node.Detail, heard []node.HeardRouter
 		case !h.Ours:
 			what = ", not configured here"
 		}
-		fmt.Fprintf(b, " %s VRID %d: %s (%s) version %d, priority %d, interval %v, auth %s, advertises "+
-			"%s%s; %d adverts seen, the last at %s\n", h.Interface, h.VRID, h.Address,
+		fmt.Fprintf(b, " %s VRID %d: %s (%s) version %d priority %d interval %v auth %s for %s%s, %d adverts, the last at %s\n", h.Interface, h.VRID, h.Address,
 			cmp.Or(h.MAC, "?"), h.Version, h.Priority, h.Interval, h.Auth,
 			cmp.Or(strings.Join(h.VIPs, " "), "no addresses"), what, h.Packets,
 			clock.Wall(h.LastAt).Format("15:04:05"))

@@ -186,7 +186,7 @@ func TestDumpBackup(t *testing.T) {
 	b, err = Data.Render(m.Details(), m.Census(0))
 	hosttest.Must(t, err)
 	for _, want := range []string{"   Master router = 10.9.0.1\n   Master priority = 50\n   Master advert int = 0.20 sec\n",
-		"------< VRRP routers heard >------\n eth0 VRID 50: 10.9.0.9 (02:00:00:00:00:09) version 2, priority 100, interval 1s, auth pass, advertises 10.9.0.200, not configured here; 3 adverts seen, the last at ",
+		"------< VRRP routers heard >------\n eth0 VRID 50: 10.9.0.9 (02:00:00:00:00:09) version 2 priority 100 interval 1s auth pass for 10.9.0.200, not configured here, 3 adverts, the last at ",
 		"\n eth0 unused VRIDs: 1 2 3 4 5 6 7 8 9 10\n"} {
 		if !strings.Contains(string(b), want) {
 			t.Errorf("lacks %q:\n%s", want, b)
