@@ -14,6 +14,8 @@
 // Debian package that has it. With CI=true in the environment the same message is a failure: there
 // everything is installed, so a skip would only hide that something is no longer tested.
 //
+// A test with such a need is not part of make test. [Slow] and [Heavy] place other tests in their [Tier].
+//
 // No failed test is run again. A test that checks a wall-clock bound can use [Measure], which
 // repeats one measurement if the machine stalled during it.
 package testenv

@@ -51,9 +51,10 @@ func watchStalls(sleep func(time.Duration)) func() time.Duration {
 // bound leaves, so that only a stall that can explain the miss counts.
 //
 // Report everything else, such as two owners or a lost connection, with t.Error or t.Fatal. A test
-// that has failed is not measured again.
+// that has failed is not measured again. Measure calls Slow, so the base tier has no such bounds.
 func Measure(t testing.TB, margin time.Duration, measure func() error) {
 	t.Helper()
+	Slow(t)
 	measureWith(t, WatchStalls, margin, measure)
 }
 

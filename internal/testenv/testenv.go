@@ -75,15 +75,6 @@ func NeedRoot(t testing.TB) {
 	}
 }
 
-// Slow skips the test under go test -short. Call it in tests that take more than about a second.
-// Need, NeedRoot and NeedUML call it.
-func Slow(t testing.TB) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("too slow for -short")
-	}
-}
-
 // NeedUML skips the test (or fails it when CI=true) unless User Mode Linux can be started.
 func NeedUML(t testing.TB) {
 	t.Helper()

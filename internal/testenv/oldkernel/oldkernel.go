@@ -29,8 +29,11 @@ const (
 // Argv returns the command line that runs a program and its descendants on the simulated kernel. The
 // program is given by its path.
 func (k Kernel) Argv(program string, args ...string) []string {
-	return append([]string{"/proc/self/exe", marker + string(k), program}, args...)
+	return append(append(k.Wrapper(), program), args...)
 }
+
+// Wrapper is the part of Argv before the program.
+func (k Kernel) Wrapper() []string { return []string{"/proc/self/exe", marker + string(k)} }
 
 func init() {
 	if len(os.Args) < 3 || !strings.HasPrefix(os.Args[1], marker) {
