@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/poll"
 	"quorate/ipvs"
 )
 
@@ -83,8 +84,10 @@ func (f *balancing) forwardSaturated(m *members) {
 		f.Error("forwarding depends on connection sync")
 	}
 	overloaded := regexp.MustCompile("overload: new|is not reading the updates|sent updates faster")
-	m.until("the drops are counted",
-		func() bool { return overloaded.Match(m.ask("d1", "sync", "status", "-o", "json")) })
+	poll.Eventually(m, "the drops are counted", poll.True(func() bool {
+		out, _ := m.director("d1").Ctl(m.Context(), "sync", "status", "-o", "json")
+		return overloaded.MatchString(out)
+	}))
 }
 
 // forwarded returns the number of packets that d1 has sent to the real server.

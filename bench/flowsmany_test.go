@@ -80,7 +80,7 @@ func BenchmarkFlowsMany(b *testing.B) {
 	delete(f.tables, "d2")
 	_, err := m.lab.AddHost("d2", "10.9.0.2/24")
 	m.try(err)
-	m.launch("d2")
+	m.try(m.director("d2").Launch(m.Context()))
 	began := time.Now()
 	f.wait("d2", 1)
 	first := time.Now()

@@ -52,7 +52,7 @@ func BenchmarkIdleDirector(b *testing.B) {
 			m := newMembers(b, 3)
 			m.push(tt.conf)
 			time.Sleep(15 * time.Second) // past the announcements and the cleanup after start
-			if status := m.ctl(m.names[0], "status"); !strings.Contains(string(status), "\n"+tt.timing+" ") {
+			if status := m.ctl(m.names[0], "status"); !strings.Contains(status, "\n"+tt.timing+" ") {
 				b.Fatalf("the takeover timing is not %s:\n%s", tt.timing, status)
 			}
 			m.holds(m.names[0], time.Second)

@@ -1,20 +1,17 @@
 package bench
 
 import (
-	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"strconv"
 	"testing"
 
-	"quorate/sim/netns"
+	"quorate/internal/lab"
 )
 
-// binEnv carries the directory of the built programs into the namespaces.
-const binEnv = "QUORATE_BENCH_BIN"
+const binEnv = lab.BinEnv
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
@@ -50,31 +47,13 @@ func run(m *testing.M) int {
 	if f := flag.Lookup("test.bench"); f == nil || f.Value.String() == "" {
 		return m.Run() // an ordinary test run: nothing to build
 	}
-	var env []string
-	if os.Getenv(binEnv) == "" {
-		dir, err := os.MkdirTemp("", "bench-bin")
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
+	build := func(dir string) error { return lab.Build(".", dir, "clusterd", "clusterctl") }
+	return lab.Main(build, func(blocked error) int {
+		if blocked != nil {
+			fmt.Fprintln(os.Stderr, blocked)
 			return 1
 		}
-		defer func() { _ = os.RemoveAll(dir) }()
-		build := exec.Command("go", "build", "-o", dir, "quorate/cmd/clusterd", "quorate/cmd/clusterctl")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			fmt.Fprintf(os.Stderr, "%s: %v\n%s", build, err, out)
-			return 1
-		}
-		env = append(env, binEnv+"="+dir)
-	}
-	inside, status, err := netns.Enter(context.Background(), netns.EnterOptions{Env: env})
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	if !inside {
-		return status
-	}
-	status = m.Run()
-	printTable(os.Stdout)
-	return status
+		defer printTable(os.Stdout)
+		return m.Run()
+	})
 }

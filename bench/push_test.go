@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/lab"
 	"quorate/sim/netns"
 )
 
@@ -23,94 +23,37 @@ type members struct {
 
 func newMembers(b *testing.B, n int) *members {
 	b.Helper()
-	lab, err := netns.New(netns.Options{})
+	hosts, err := netns.New(netns.Options{})
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(func() { _ = lab.Close() })
-	m := &members{checking: &checking{pair: &pair{TB: b, daemon: ours, lab: lab}}, dir: b.TempDir()}
-	token := ""
+	b.Cleanup(func() { _ = hosts.Close() })
+	m := &members{checking: &checking{pair: &pair{TB: b, daemon: ours, lab: hosts}}, dir: b.TempDir()}
+	var directors []lab.Director
 	for i := range n {
 		name := fmt.Sprintf("d%d", i+1)
 		m.names = append(m.names, name)
-		h, err := lab.AddHost(name, fmt.Sprintf("10.9.0.%d/24", i+1))
+		h, err := hosts.AddHost(name, fmt.Sprintf("10.9.0.%d/24", i+1))
 		m.try(err)
 		m.try(h.Sysctl("net.ipv4.tcp_max_tw_buckets", "20000"))
 		m.try(h.Do(func() error { return m.serve(tcpPort, m.hangUp) }))
-		state, run := m.path(name, "state"), m.path(name, "run")
-		m.try(os.MkdirAll(state, 0o700))
-		m.try(os.MkdirAll(run, 0o700))
-		args := []string{"--name", name, "--address", h.Addr().String(), "--state-dir", state, "-o", "json"}
-		if i > 0 {
-			m.ctl(name, append([]string{"join", token}, args...)...)
-		} else {
-			var made struct{ Token string }
-			m.try(json.Unmarshal(m.ctl(name, append([]string{"init", "--uses", "9"}, args...)...), &made))
-			token = made.Token
-		}
-		m.launch(name)
-		m.until("clusterd answers on "+name,
-			func() bool { return len(m.ask(name, "status", "-o", "json")) > 0 })
+		directors = append(directors, m.director(name))
 	}
-	m.until("all directors vote", func() bool {
-		var st struct {
-			Nodes []struct{ State, Role string }
-		}
-		_ = json.Unmarshal(m.ask(m.names[0], "status", "-o", "json"), &st)
-		voters := 0
-		for _, n := range st.Nodes {
-			if n.State != "unreachable" && n.Role != "learner" {
-				voters++
-			}
-		}
-		return voters >= min(n, maxVoters)
-	})
+	_, err = lab.Form(context.Background(), lab.FormOptions{DefaultPolicy: true}, directors...)
+	m.try(err)
 	return m
 }
 
-// launch starts clusterd on a director.
-func (m *members) launch(name string) {
+func (m *members) director(name string) lab.Director {
+	host := lab.Namespace{Host: m.lab.Host(name), Log: filepath.Join(m.dir, name+".log")}
+	return lab.NewDirector(host, lab.ProgramsIn(os.Getenv(binEnv)), m.dir)
+}
+
+func (m *members) ctl(name string, args ...string) string {
 	m.Helper()
-	c := m.lab.Host(name).Command(context.Background(), m.program("clusterd"), "-n", "--state-dir",
-		m.path(name, "state"),
-		"--run-dir", m.path(name, "run"))
-	log, err := os.OpenFile(m.path(name, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	m.try(err)
-	c.Stdout, c.Stderr = log, log
-	m.try(c.Start())
-	_ = log.Close()
-	go func() { _ = c.Wait() }()
-}
-
-func (m *members) path(name, file string) string { return filepath.Join(m.dir, name+"."+file) }
-
-func (*members) program(name string) string { return filepath.Join(os.Getenv(binEnv), name) }
-
-func (m *members) until(what string, ok func() bool) {
-	m.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			m.Fatalf("%s: not within 30 s", what)
-		}
-	}
-}
-
-// ask runs clusterctl on a director, which may fail.
-func (m *members) ask(name string, args ...string) []byte {
-	out, _ := m.run(name, args...)
-	return out
-}
-
-func (m *members) run(name string, args ...string) ([]byte, error) {
-	return m.lab.Host(name).Command(context.Background(), m.program("clusterctl"),
-		append([]string{"--socket", filepath.Join(m.path(name, "run"), "ctl.sock")}, args...)...).Output()
-}
-
-func (m *members) ctl(name string, args ...string) []byte {
-	m.Helper()
-	out, err := m.run(name, args...)
+	out, err := m.director(name).Ctl(m.Context(), args...)
 	if err != nil {
-		m.Fatalf("clusterctl %s on %s: %v\n%s", strings.Join(args, " "), name, err, out)
+		m.Fatalf("%v\n%s", err, out)
 	}
 	return out
 }

@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"quorate/internal/testenv"
 )
 
 // After a partition both directors own both addresses of a vrrp_sync_group. When each has the
 // better priority for one of them, the group must end up with one owner as fast as with priorities
 // that agree: no address is without an owner meanwhile.
 func TestCrossedPriorities(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plays many scenarios")
-	}
+	testenv.Heavy(t)
 	t.Parallel()
 	const seeds = 60
 	for _, lans := range []int{1, 2} {

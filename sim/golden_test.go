@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/gopacket/pcapgo"
 
+	"quorate/internal/testenv"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
 )
@@ -97,9 +98,7 @@ func play(t *testing.T, name, text string) (*Session, map[string]*bytes.Buffer) 
 // Every file twice, through the reader that operators use: equal fingerprints, equal captures,
 // and the same output that datadriven's reader compares.
 func TestRunsAreReproducible(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plays many scenarios")
-	}
+	testenv.Heavy(t)
 	hashes := map[uint64]string{}
 	for name, text := range scenarios(t) {
 		t.Run(name, func(t *testing.T) {

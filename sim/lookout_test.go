@@ -3,11 +3,11 @@ package sim
 import (
 	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/sim/wire"
 )
@@ -20,9 +20,7 @@ var watchMinutes = flag.Int("watch-minutes", 20, "virtual minutes of load that T
 // VRRP, and not more often here. go test ./sim -run WatchedOwnersStay -watch-minutes 1440 is a day
 // of it, as in make soak.
 func TestWatchedOwnersStay(t *testing.T) {
-	if os.Getenv("QUORATE_SOAK") != "" {
-		*watchMinutes = 24 * 60
-	}
+	*watchMinutes = testenv.SoakSize(*watchMinutes, 24*60)
 	groups := []struct {
 		name, configure, block string
 		programs               map[string]string

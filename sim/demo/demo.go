@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"quorate/internal/lab"
 	"quorate/internal/sibling"
 	"quorate/sim/netns"
 )
@@ -52,13 +53,10 @@ type Options struct {
 	Router string // with ECMP: frr or bird; empty: whichever is installed
 	JSON   bool   // with ECMP: print only the report, as JSON
 
-	programs programs
+	programs lab.Programs
 	shell    bool    // open a shell instead of running the demo
 	terminal *window // in a guest: the user's terminal, if there is one
 }
-
-// programs are the paths of the programs that the lab runs.
-type programs struct{ Clusterd, Clusterctl string }
 
 // ExitError says that the demo ran in another process, which has reported everything and ended with
 // Code.
@@ -73,7 +71,7 @@ const guestVar = "QUORATE_DEMO_GUEST"
 type guest struct {
 	Why      string
 	Keep     string
-	Programs programs // a guest has its own PATH
+	Programs lab.Programs // a guest has its own PATH
 	Terminal *window
 }
 
@@ -165,7 +163,7 @@ func (o *Options) complete() error {
 	default:
 		return fmt.Errorf("--fault %q: want power, cable, kill or hang", o.Fault)
 	}
-	if o.programs == (programs{}) {
+	if o.programs == (lab.Programs{}) {
 		var err error
 		if o.programs.Clusterd, err = sibling.Find(o.BinDir, sibling.Clusterd); err == nil {
 			o.programs.Clusterctl, err = sibling.Find(o.BinDir, sibling.Clusterctl)

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"quorate/internal/lab"
 )
 
 // The best level that works is taken, and what a user asked for is taken or refused, never
@@ -42,66 +44,20 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// get makes finished requests: the instants in milliseconds, an empty server is a loss.
-func get(sent, done int, server string) request {
-	r := request{sent: time.Duration(sent) * time.Millisecond, done: time.Duration(done) * time.Millisecond,
-		server: server}
-	if server == "" {
-		r.err = errors.New("timed out")
-	}
-	return r
-}
-
-func TestMeasured(t *testing.T) {
-	const ms = time.Millisecond
-	for name, c := range map[string]struct {
-		requests []request
-		want     measure
-	}{
-		"none": {nil, measure{FirstLost: -1, LastLost: -1, FirstGood: -1}},
-		"all good, in any order": {
-			[]request{get(40, 45, "rs1"), get(0, 5, "rs2"), get(20, 25, "rs1")},
-			measure{Sent: 3, FirstLost: -1, LastLost: -1, FirstGood: -1,
-				Served: []served{{"rs1", 2}, {"rs2", 1}}},
-		},
-		"an outage: a request sent in it may be answered late, by a retransmission": {
-			[]request{get(0, 5, "rs1"), get(20, 1020, ""), get(40, 1040, ""), get(60, 990, "rs2"),
-				get(80, 85, "rs1"),
-				get(100, 106, "rs1")},
-			measure{Sent: 6, Lost: 2, FirstLost: 20 * ms, LastLost: 40 * ms, FirstGood: 85 * ms,
-				Gap: 100 * ms, GapFrom: 20 * ms, Served: []served{{"rs1", 3}, {"rs2", 1}}},
-		},
-		"a client that is not scheduled causes no gap": {
-			[]request{get(0, 5, "rs1"), get(50, 1600, ""), get(1600, 1605, "rs1")},
-			measure{Sent: 3, Lost: 1, FirstLost: 50 * ms, LastLost: 50 * ms, FirstGood: 1605 * ms, Gap: 50 * ms,
-				GapFrom: 50 * ms, Pause: 1550 * ms, PauseFrom: 50 * ms, Served: []served{{"rs1", 2}}},
-		},
-		"never good again": {
-			[]request{get(0, 5, "rs1"), get(20, 1020, "")},
-			measure{Sent: 2, Lost: 1, FirstLost: 20 * ms, LastLost: 20 * ms, FirstGood: -1, Gap: 50 * ms, GapFrom: 20 * ms,
-				Served: []served{{"rs1", 1}}},
-		},
-	} {
-		got := measured(c.requests)
-		got.LastError = nil
-		if diff := cmp.Diff(c.want, got); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", name, diff)
-		}
-	}
-}
-
 // The report says what happened in order, and is an error unless the client was served again by
 // another director.
 func TestReport(t *testing.T) {
 	good := func() *report {
 		began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+		at := func(ms time.Duration) time.Time { return began.Add(ms * time.Millisecond) }
 		return &report{
 			level: UML, why: "netns unavailable: no ip_vs", fault: Kill, began: began, hit: 10 * time.Second,
 			from:     "d1",
 			to:       "d2",
 			believed: "d2", verdict: "DEGRADED", recovered: true, pcap: "/k/lan.pcapng", logs: "/k",
-			measure: measured([]request{get(9000, 9005, "rs1"), get(10100, 11100, ""),
-				get(13700, 13705, "rs2")}),
+			measure: lab.Summarize([]lab.Exchange{{Sent: at(9000), Done: at(9005), Server: "rs1"},
+				{Sent: at(10100), Done: at(11100), Err: errors.New("timed out")},
+				{Sent: at(13700), Done: at(13705), Server: "rs2"}}, interval),
 			moves: []move{{4 * time.Second, "d1", true}, {13600 * time.Millisecond, "d2", true}},
 			entries: []entry{{Time: began.Add(13590 * time.Millisecond), Node: "d2", Instance: "VI_1",
 				From: "BACKUP",
@@ -141,7 +97,7 @@ result     ok: the client was served again
 		"is still the owner":           func(r *report) { r.to = "d1" },
 		"status shows d1 as the owner": func(r *report) { r.believed = "d1" },
 		"no request was served": func(r *report) {
-			r.measure = measured(nil)
+			r.measure = lab.Summary{}
 		},
 		"1 of 16 open connections were lost": func(r *report) { r.survived = 15 },
 	} {

@@ -29,6 +29,6 @@
 //
 // # Reading order
 //
-// demo.go chooses where to run, show.go is the sequence of events, cluster.go drives the programs,
-// client.go loads and measures, report.go says what came of it. shell.go is for [Shell].
+// demo.go chooses where to run, show.go is the sequence of events, cluster.go sets up the cluster,
+// and report.go says what came of it. shell.go is for [Shell]. The client is that of internal/lab.
 package demo

@@ -5,25 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
+	"quorate/internal/lab"
+	"quorate/internal/poll"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/sim/held"
 )
 
-const (
-	slowTimeout   = 10 * time.Second // of a handshake; allows for a starved guest
-	parallelAsks  = 100
-	counterPeriod = 2200 * time.Millisecond // the kernel sums up its counters every two seconds
-)
+const counterPeriod = 2200 * time.Millisecond // the kernel sums up its counters every two seconds
 
 // Conn is a long-lived connection of the client.
 type Conn struct {
@@ -35,63 +31,38 @@ type Conn struct {
 type Conns []Conn
 
 // Open opens n connections, spread evenly over the services, and makes one request on each.
-func (l *ECMPLab) Open(ctx context.Context, n int) (conns Conns, err error) {
-	dialer := net.Dialer{Timeout: slowTimeout, KeepAlive: -1, Control: connectEarly}
-	err = l.Host(clientName).Do(func() error {
-		for i := range n {
-			s := l.services[i%len(l.services)]
-			conn, err := dialer.DialContext(ctx, "tcp", s.String())
-			if err != nil {
-				return err
-			}
-			addr := s.VIP.StringExpanded()
-			if s.VIP.Is4() {
-				addr = fmt.Sprintf("%X", s.VIP.AsSlice())
-			}
-			port := netip.MustParseAddrPort(conn.LocalAddr().String()).Port()
-			conns = append(conns, Conn{held.New(conn), fmt.Sprintf("%04X %s 0050", port, addr)})
+func (l *ECMPLab) Open(ctx context.Context, n int) (Conns, error) {
+	conns, services := make(Conns, n), len(l.services)
+	var all lab.Conns
+	for first, s := range l.services {
+		client := lab.Client{Host: l.Host(clientName), To: netip.AddrPortFrom(s.VIP, 80)}
+		opened, err := client.OpenMany(ctx, (n-first+services-1)/services)
+		if err != nil {
+			all.Close()
+			return nil, err
 		}
-		return nil
-	})
-	if err == nil {
-		_, err = conns.Ask()
-	}
-	if err != nil {
-		conns.Close()
-		return nil, fmt.Errorf("open %d connections: %w", n, err)
+		all = append(all, opened...)
+		addr := s.VIP.StringExpanded()
+		if s.VIP.Is4() {
+			addr = fmt.Sprintf("%X", s.VIP.AsSlice())
+		}
+		for i, conn := range opened {
+			port := netip.MustParseAddrPort(conn.LocalAddr().String()).Port()
+			conns[first+i*services] = Conn{conn, fmt.Sprintf("%04X %s 0050", port, addr)}
+		}
 	}
 	return conns, nil
 }
 
-// connectEarly starts the handshake, which in a lab usually completes within the system call. The dialer
-// then need not wait for the poller, which costs two thread switches and up to 40 ms in a busy guest.
-func connectEarly(_, address string, raw syscall.RawConn) error {
-	to := netip.MustParseAddrPort(address)
-	var peer syscall.Sockaddr = &syscall.SockaddrInet6{Addr: to.Addr().As16(), Port: int(to.Port())}
-	if to.Addr().Is4() {
-		peer = &syscall.SockaddrInet4{Addr: to.Addr().As4(), Port: int(to.Port())}
+func (c Conns) withoutKeys() (all lab.Conns) {
+	for _, conn := range c {
+		all = append(all, conn.Conn)
 	}
-	return raw.Control(func(fd uintptr) { _ = syscall.Connect(int(fd), peer) }) // the dialer gets any error again
+	return all
 }
 
 // Ask makes one request on each connection. It returns how many are broken, and one of the errors.
-// The order is random: in the original order, a new director could repeat the old one's choices by chance.
-func (c Conns) Ask() (broken int, example error) {
-	errs, slots := make(chan error, len(c)), make(chan struct{}, parallelAsks)
-	for _, i := range rand.Perm(len(c)) {
-		slots <- struct{}{}
-		go func() {
-			errs <- c[i].Ask()
-			<-slots
-		}()
-	}
-	for range c {
-		if err := <-errs; err != nil {
-			broken, example = broken+1, err
-		}
-	}
-	return broken, example
-}
+func (c Conns) Ask() (broken int, example error) { return c.withoutKeys().Ask() }
 
 // Talk keeps requests going on every tenth connection until stop is called. The others stay idle.
 func (c Conns) Talk(ctx context.Context) (stop func()) {
@@ -99,7 +70,7 @@ func (c Conns) Talk(ctx context.Context) (stop func()) {
 	var talking sync.WaitGroup
 	for group := range slices.Chunk(c, 10) {
 		talking.Go(func() {
-			if sleep(ctx, rand.N(holdEvery)) == nil {
+			if poll.Sleep(ctx, rand.N(holdEvery)) == nil {
 				group[0].Keep(ctx, holdEvery)
 			}
 		})
@@ -108,11 +79,7 @@ func (c Conns) Talk(ctx context.Context) (stop func()) {
 }
 
 // Close closes all connections.
-func (c Conns) Close() {
-	for _, conn := range c {
-		_ = conn.Close() // it may be broken
-	}
-}
+func (c Conns) Close() { c.withoutKeys().Close() }
 
 // Load makes requests to all services, each on a new connection, until one fails or stop is called. It
 // pauses for longer than the requests took, so it cannot starve the directors of a slow guest.
@@ -125,7 +92,7 @@ func (l *ECMPLab) Load(ctx context.Context) (stop func() (sent int, err error)) 
 			conns, err := l.Open(ctx, len(l.services))
 			conns.Close()
 			sent += len(l.services)
-			if err != nil || sleep(loading, 2*interval+4*time.Since(began)) != nil {
+			if err != nil || poll.Sleep(loading, 2*interval+4*time.Since(began)) != nil {
 				result <- err
 				return
 			}
@@ -167,7 +134,7 @@ func (l *ECMPLab) Missing(director string, conns Conns) (missing int, err error)
 
 // WaitSynced waits until the kernels of these directors have all the connections.
 func (l *ECMPLab) WaitSynced(ctx context.Context, conns Conns, directors ...string) error {
-	return l.s.poll(ctx, shareLimit, "the directors to sync connections", func() error {
+	return poll.Until(ctx, shareLimit, "the directors to sync connections", func() error {
 		for _, d := range directors {
 			if missing, err := l.Missing(d, conns); err != nil || missing > 0 {
 				return errors.Join(err, fmt.Errorf("%s lacks %d of %d", d, missing, len(conns)))
@@ -197,7 +164,7 @@ func (l *ECMPLab) Table(director string) (table ipvs.Table, err error) {
 // Counters returns each director's IPVS counters, summed over the services. It waits until they include
 // all traffic from before the call.
 func (l *ECMPLab) Counters(ctx context.Context) (map[string]ipvs.Traffic, error) {
-	if err := sleep(ctx, counterPeriod); err != nil {
+	if err := poll.Sleep(ctx, counterPeriod); err != nil {
 		return nil, err
 	}
 	all := map[string]ipvs.Traffic{}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"quorate/internal/lab"
 	"quorate/internal/routerlab"
 	"quorate/sim/netns"
 )
@@ -36,7 +36,7 @@ type ECMPLab struct {
 	s        *session
 	services []Service
 	router   *routerlab.Router
-	webs     []*http.Server
+	stops    []func() // of the web servers
 }
 
 // NewECMPLab creates the hosts, and starts the router and the real servers. The directors do not run
@@ -49,12 +49,12 @@ func NewECMPLab(ctx context.Context, o Options, directors int, services ...Servi
 	if err := o.complete(); err != nil {
 		return nil, err
 	}
-	lab, err := netns.New(netns.Options{IPv6: true})
+	hosts, err := netns.New(netns.Options{IPv6: true})
 	if err != nil {
 		return nil, err
 	}
 	l := &ECMPLab{services: services,
-		s: &session{Options: o, lab: lab, began: time.Now(), broken: map[string]bool{}}}
+		s: &session{Options: o, lab: hosts, began: time.Now(), broken: map[string]bool{}}}
 	if err := l.build(ctx, directors); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
@@ -66,8 +66,8 @@ func (l *ECMPLab) Close() (err error) {
 	if l.router != nil {
 		err = os.WriteFile(filepath.Join(l.s.Keep, "router.log"), []byte(l.router.Log()), 0o644)
 	}
-	for _, web := range l.webs {
-		_ = web.Close() // the hosts go away in any case
+	for _, stop := range l.stops {
+		stop()
 	}
 	return errors.Join(err, l.s.lab.Close())
 }
@@ -76,12 +76,7 @@ func (l *ECMPLab) Close() (err error) {
 func (l *ECMPLab) Host(name string) *netns.Host { return l.s.lab.Host(name) }
 
 // Directors returns the names of all directors, including those that are down.
-func (l *ECMPLab) Directors() (list []string) {
-	for _, d := range l.s.directors {
-		list = append(list, d.name)
-	}
-	return list
-}
+func (l *ECMPLab) Directors() []string { return slices.Clone(l.s.directors) }
 
 // IP runs commands of ip(8) on a host. They share one process, because processes are slow in a guest.
 func (l *ECMPLab) IP(ctx context.Context, host string, commands ...string) error {
@@ -151,14 +146,14 @@ func (l *ECMPLab) build(ctx context.Context, directors int) error {
 
 func directorName(index int) string { return fmt.Sprintf("d%d", index+1) }
 
-func (l *ECMPLab) addDirectorHost(ctx context.Context) (director, error) {
+func (l *ECMPLab) addDirectorHost(ctx context.Context) (string, error) {
 	i := len(l.s.directors)
 	if i == maxDirectors {
-		return director{}, fmt.Errorf("a lab has at most %d directors", maxDirectors)
+		return "", fmt.Errorf("a lab has at most %d directors", maxDirectors)
 	}
-	d := l.s.newDirector(directorName(i))
+	d := directorName(i)
 	l.s.directors = append(l.s.directors, d)
-	return d, l.addLANHost(ctx, d.name, firstDirector+i, nil)
+	return d, l.addLANHost(ctx, d, firstDirector+i, nil)
 }
 
 func (l *ECMPLab) addServer(ctx context.Context, index int) error {
@@ -178,9 +173,9 @@ func (l *ECMPLab) addServer(ctx context.Context, index int) error {
 	if err := l.addLANHost(ctx, name, firstServer+index, quietARP, commands...); err != nil {
 		return err
 	}
-	web, err := serveWeb(l.Host(name), "tcp")
+	stop, err := lab.Serve(l.Host(name), lab.TCP, 80)
 	if err == nil {
-		l.webs = append(l.webs, web)
+		l.stops = append(l.stops, stop)
 	}
 	return err
 }
@@ -218,7 +213,8 @@ func (l *ECMPLab) Push(ctx context.Context, text string) error {
 
 // Ctl runs clusterctl on a director and returns its output.
 func (l *ECMPLab) Ctl(ctx context.Context, name string, args ...string) ([]byte, error) {
-	return l.s.ctl(ctx, name, append([]string{"--socket", l.s.director(name).socket()}, args...)...)
+	out, err := l.s.director(name).Ctl(ctx, args...)
+	return []byte(out), err
 }
 
 // AddDirector creates the next director and joins it to the cluster.
@@ -227,30 +223,26 @@ func (l *ECMPLab) AddDirector(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return l.s.join(ctx, d)
+	l.s.say("cluster", "%s: clusterctl join", d)
+	return l.s.director(d).Join(ctx, l.s.token)
 }
 
 // Inject applies a fault to a director.
 func (l *ECMPLab) Inject(name string, fault Fault) error { return l.s.hit(name, fault) }
 
-// Reboot starts a director again with its state directory, an empty kernel and a new log file.
+// Reboot starts a director again with its state directory and an empty kernel.
 func (l *ECMPLab) Reboot(ctx context.Context, name string) error {
 	d := l.s.director(name)
-	if err := errors.Join(l.s.lab.Remove(name), os.RemoveAll(d.run), d.makeDirs()); err != nil {
+	if err := errors.Join(l.s.lab.Remove(name), os.RemoveAll(d.RunDir)); err != nil {
 		return err
 	}
-	if err := l.addLANHost(ctx, name, firstDirector+slices.Index(l.s.directors, d), nil); err != nil {
+	if err := l.addLANHost(ctx, name, firstDirector+slices.Index(l.s.directors, name), nil); err != nil {
 		return err
 	}
-	d.log = filepath.Join(l.s.Keep, fmt.Sprintf("%s_%04.0fs.log", name, l.s.clock().Seconds()))
-	return l.s.daemon(ctx, d)
+	return l.s.director(name).Start(ctx)
 }
 
 // Upgrade runs clusterd --upgrade on a director.
 func (l *ECMPLab) Upgrade(ctx context.Context, name string) error {
-	cmd := l.Host(name).Command(ctx, l.s.programs.Clusterd, "--upgrade", "--run-dir", l.s.director(name).run)
-	if _, err := cmd.Output(); err != nil {
-		return fmt.Errorf("on %s: clusterd --upgrade: %w", name, err)
-	}
-	return nil
+	return l.s.director(name).Upgrade(ctx)
 }

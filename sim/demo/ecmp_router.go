@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorate/api"
+	"quorate/internal/poll"
 	"quorate/internal/routerlab"
 	"quorate/internal/sibling"
 	"quorate/node/announce"
@@ -91,15 +92,15 @@ func (l *ECMPLab) WaitRoutes(ctx context.Context, directors ...string) error {
 		return nil
 	}
 	return l.Host(routerName).Do(func() error {
-		return l.s.poll(ctx, routeLimit, fmt.Sprintf("the router to use %v", directors), check)
+		return poll.Until(ctx, routeLimit, fmt.Sprintf("the router to use %v", directors), check)
 	})
 }
 
 // Status returns a director's BGP sessions and routes.
 func (l *ECMPLab) Status(ctx context.Context, name string) (*announce.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, ctlTimeout)
+	ctx, cancel := context.WithTimeout(ctx, routeLimit)
 	defer cancel()
-	c := api.NewClient(l.s.director(name).socket())
+	c := api.NewClient(l.s.director(name).Socket())
 	defer c.Close()
 	st, err := c.Node(ctx)
 	if err != nil {
@@ -114,7 +115,7 @@ func (l *ECMPLab) Status(ctx context.Context, name string) (*announce.Status, er
 // WaitReady waits until every director has BGP and BFD up and has finished starting. The router's table
 // does not show that: directors that start together also have equal routes.
 func (l *ECMPLab) WaitReady(ctx context.Context) error {
-	return l.s.poll(ctx, routeLimit, "the directors to be ready", func() error {
+	return poll.Until(ctx, routeLimit, "the directors to be ready", func() error {
 		for _, d := range l.Directors() {
 			st, err := l.Status(ctx, d)
 			if err != nil {

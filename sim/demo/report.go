@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"quorate/internal/lab"
 )
 
 // report is what came of it.
@@ -19,7 +22,7 @@ type report struct {
 	from, to   string        // owners before and after
 	believed   string        // owner in the new owner's status
 	verdict    string        // of that status
-	measure    measure
+	measure    lab.Summary
 	moves      []move
 	entries    []entry
 	recovered  bool
@@ -69,11 +72,11 @@ func (r *report) timeline() []line {
 		add(r.hit, "%s: kill -9", r.from)
 	}
 	if r.measure.Lost > 0 {
-		add(r.measure.FirstLost, "client: sent the first request that was lost (%v)", r.measure.LastError)
-		add(r.measure.LastLost, "client: sent the last request that was lost")
+		add(r.measure.FirstLost.Sub(r.began), "client: sent the first request that was lost (%v)", r.measure.LastError)
+		add(r.measure.LastLost.Sub(r.began), "client: sent the last request that was lost")
 	}
-	if r.measure.FirstGood >= 0 {
-		add(r.measure.FirstGood, "client: first successful response after the gap")
+	if !r.measure.Recovered.IsZero() {
+		add(r.measure.Recovered.Sub(r.began), "client: first successful response after the gap")
 	}
 	slices.SortStableFunc(out, func(a, b line) int { return int(a.at - b.at) })
 	return out
@@ -99,20 +102,20 @@ func (r *report) write(w io.Writer) error {
 	b.WriteString("\n")
 	if m.Lost > 0 {
 		fmt.Fprintf(&b, "gap        all requests lost for %.2f s, starting at %+.2f s\n", m.Gap.Seconds(),
-			(m.GapFrom - r.hit).Seconds())
+			(m.GapFrom.Sub(r.began) - r.hit).Seconds())
 	}
 	if m.Pause > 0 {
 		fmt.Fprintf(&b, "client     got no CPU time for %.2f s, starting at %+.2f s; this is not counted "+
 			"as an outage\n",
-			m.Pause.Seconds(), (m.PauseFrom - r.hit).Seconds())
+			m.Pause.Seconds(), (m.PauseFrom.Sub(r.began) - r.hit).Seconds())
 	}
 	if r.held > 0 {
 		fmt.Fprintf(&b, "held open  %d connections were open before the fault, %d survived\n", r.held,
 			r.survived)
 	}
 	fmt.Fprintf(&b, "served by ")
-	for _, s := range m.Served {
-		fmt.Fprintf(&b, " %s %d", s.Server, s.Count)
+	for _, server := range slices.Sorted(maps.Keys(m.Served)) {
+		fmt.Fprintf(&b, " %s %d", server, m.Served[server])
 	}
 	fmt.Fprintf(&b, "\ncapture    %s   (tshark -r %[1]s -Y 'vrrp || arp')\nlogs       %[2]s\n",
 		r.pcap, r.logs)

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"quorate/internal/lab"
+	"quorate/internal/poll"
 	"quorate/sim/netns"
 )
 
@@ -49,14 +51,25 @@ const (
 	ownerPoll   = 20 * time.Millisecond
 )
 
+// The client's traffic.
+const (
+	rate           = 20 // requests per second
+	interval       = time.Second / rate
+	requestTimeout = time.Second
+	holds          = 16 // connections that stay open
+	holdEvery      = 2 * time.Second
+)
+
 // session is a show in progress.
 type session struct {
 	Options
 	level     Level
 	began     time.Time
 	lab       *netns.Lab
-	directors []director
-	client    *client
+	directors []string
+	client    lab.Client
+	load      *lab.Load
+	held      lab.Conns
 	token     string // for joining the cluster
 
 	mu     sync.Mutex // guards Out and moves
@@ -143,19 +156,19 @@ func (s *session) play(ctx context.Context) (*report, error) {
 			return nil, err
 		}
 	}
-	var loaded sync.WaitGroup
-	loaded.Go(func() { s.client.run(loading) })
-	defer loaded.Wait()
-	defer stopLoading()
+	impatient := s.client
+	impatient.Timeout = requestTimeout
+	s.load = impatient.Load(ctx, interval)
+	defer s.load.Stop()
 	from, err := s.waitServed(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := sleep(ctx, watchBefore); err != nil {
+	if err := poll.Sleep(ctx, watchBefore); err != nil {
 		return nil, err
 	}
-	sent, lost := s.client.lostSince(from)
-	s.say("traffic", "%d requests/s, each a new connection: %d sent, %d lost", rate, sent, lost)
+	before := s.seenSince(from)
+	s.say("traffic", "%d requests/s, each a new connection: %d sent, %d lost", rate, before.Sent, before.Lost)
 
 	hit := s.clock()
 	if err := s.hit(old, s.Fault); err != nil {
@@ -166,23 +179,24 @@ func (s *session) play(ctx context.Context) (*report, error) {
 		return nil, err
 	}
 	s.say("vip", "%s is on %s, %.1f s after the fault", vip, owner, (s.clock() - hit).Seconds())
-	if err := sleep(ctx, watchAfter); err != nil {
+	if err := poll.Sleep(ctx, watchAfter); err != nil {
 		return nil, err
 	}
-	rep := &report{fault: s.Fault, hit: hit, began: s.began, from: old, held: len(s.client.held)}
+	rep := &report{fault: s.Fault, hit: hit, began: s.began, from: old, held: len(s.held)}
 	if err := s.waitSuccessor(ctx, next, rep); err != nil {
 		return nil, err
 	}
 	rep.recovered = s.waitSettled(ctx)
 	stopLoading()
-	loaded.Wait()
+	s.load.Stop()
 	stopWatching()
 	watched.Wait()
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	rep.measure, rep.moves, rep.entries = measured(s.client.finished(from)), s.moves, s.transitions()
-	rep.survived, rep.died = s.client.survivors()
+	rep.measure, rep.moves, rep.entries = s.seenSince(from), s.moves, s.transitions()
+	broken, why := s.held.Ask()
+	rep.survived, rep.died = len(s.held)-broken, why
 	return rep, nil
 }
 
@@ -198,28 +212,35 @@ func (s *session) build() error {
 		}
 	}
 	for _, d := range directors {
-		s.directors = append(s.directors, s.newDirector(d.name))
+		s.directors = append(s.directors, d.name)
 	}
 	user := s.lab.Host(clientName)
-	s.client = &client{host: user, url: "http://" + vip.String() + "/", clock: s.clock,
-		sources: []netip.Addr{user.Addr()}}
+	s.client = lab.Client{Host: user, To: netip.AddrPortFrom(vip, 80), From: []netip.Addr{user.Addr()}}
 	for _, cidr := range users[1:] {
 		if err := user.AddAddress("eth0", cidr); err != nil {
 			return err
 		}
-		s.client.sources = append(s.client.sources, netip.MustParsePrefix(cidr).Addr())
+		s.client.From = append(s.client.From, netip.MustParsePrefix(cidr).Addr())
 	}
 	if s.level == VIP {
 		return nil
 	}
 	for _, rs := range servers {
-		// Direct routing: the real server has the VIP too, and says nothing about it on the wire.
-		h := s.lab.Host(rs.name)
-		err := errors.Join(
-			h.Sysctl("net.ipv4.conf.all.arp_ignore", "1"),
-			h.Sysctl("net.ipv4.conf.all.arp_announce", "2"),
-			h.AddAddress("lo", vip.String()+"/32"))
-		if err != nil {
+		if err := lab.AcceptDirect(s.lab.Host(rs.name), vip); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serve starts the web servers: on the real servers, or on the directors where nothing balances.
+func (s *session) serve() error {
+	where := servers
+	if s.level == VIP {
+		where = directors
+	}
+	for _, h := range where {
+		if _, err := lab.Serve(s.lab.Host(h.name), lab.TCP, 80); err != nil { // until this process ends
 			return err
 		}
 	}
@@ -248,12 +269,8 @@ func (s *session) hit(name string, fault Fault) error {
 	s.mu.Unlock()
 	switch fault {
 	case Power:
-		// No process may react to the lost link, and no closing socket may be heard.
-		if err := errors.Join(h.Kill(syscall.SIGSTOP), h.Link(false)); err != nil {
-			return err
-		}
 		s.say("fault", "%s loses power", name)
-		return h.Kill(syscall.SIGKILL)
+		return lab.CutPower(h)
 	case Cable:
 		s.say("fault", "pull the cable on %s", name)
 		return h.Link(false)
@@ -281,16 +298,16 @@ func (s *session) watch(ctx context.Context) {
 	has := map[string]bool{}
 	for ctx.Err() == nil {
 		for _, d := range s.directors {
-			now, err := s.lab.Host(d.name).HasAddress(vip)
-			if err != nil || now == has[d.name] {
+			now, err := s.lab.Host(d).HasAddress(vip)
+			if err != nil || now == has[d] {
 				continue // the next round asks again
 			}
-			has[d.name] = now
+			has[d] = now
 			s.mu.Lock()
-			s.moves = append(s.moves, move{s.clock(), d.name, now})
+			s.moves = append(s.moves, move{s.clock(), d, now})
 			s.mu.Unlock()
 		}
-		_ = sleep(ctx, ownerPoll)
+		_ = poll.Sleep(ctx, ownerPoll)
 	}
 }
 
@@ -305,8 +322,8 @@ func (s *session) owners() []string {
 	}
 	var out []string
 	for _, d := range s.directors {
-		if has[d.name] && !s.broken[d.name] {
-			out = append(out, d.name)
+		if has[d] && !s.broken[d] {
+			out = append(out, d)
 		}
 	}
 	return out
@@ -316,7 +333,7 @@ func (s *session) owners() []string {
 // start one after the other, a lower priority may be first and yield.
 func (s *session) waitOwner(ctx context.Context, steady time.Duration) (owner string, err error) {
 	var since time.Duration
-	err = s.poll(ctx, electLimit, vip.String()+" to have exactly one owner", func() error {
+	err = poll.Until(ctx, electLimit, vip.String()+" to have exactly one owner", func() error {
 		now := s.owners()
 		if len(now) != 1 {
 			owner = ""
@@ -341,18 +358,18 @@ func (s *session) waitBest(ctx context.Context) (owner, next string, err error) 
 		owner, err = s.waitOwner(ctx, steadyOwner)
 		return owner, "", err
 	}
-	err = s.poll(ctx, electLimit+shareLimit, "the highest-priority director to become owner", func() error {
+	err = poll.Until(ctx, electLimit+shareLimit, "the highest-priority director to become owner", func() error {
 		if owner, err = s.waitOwner(ctx, steadyOwner); err != nil {
 			return err
 		}
-		st, err := s.status(ctx, s.director(owner))
+		st, err := s.director(owner).Status(ctx)
 		if err != nil {
 			return err
 		}
-		if best := st.best(""); best != owner {
-			return fmt.Errorf("%s is the owner, expected %s", owner, best)
+		if want := best(st, ""); want != owner {
+			return fmt.Errorf("%s is the owner, expected %s", owner, want)
 		}
-		next = st.best(owner)
+		next = best(st, owner)
 		return nil
 	})
 	return owner, next, err
@@ -362,19 +379,19 @@ func (s *session) waitBest(ctx context.Context) (owner, next string, err error) 
 // machine, a director with a lower priority can take over first and be preempted later. It records
 // the last observation in rep, which judges it.
 func (s *session) waitSuccessor(ctx context.Context, next string, rep *report) error {
-	err := s.poll(ctx, electLimit, vip.String()+" to have exactly one owner", func() error {
+	err := poll.Until(ctx, electLimit, vip.String()+" to have exactly one owner", func() error {
 		owners := s.owners()
 		if len(owners) != 1 {
 			rep.to = ""
 			return fmt.Errorf("current owners: %v", owners)
 		}
 		rep.to = owners[0]
-		st, err := s.status(ctx, s.director(rep.to))
+		st, err := s.director(rep.to).Status(ctx)
 		if err != nil {
 			rep.verdict, rep.believed = "unknown: "+err.Error(), ""
 			return err
 		}
-		rep.verdict, rep.believed = st.Verdict, st.owner(vip.String())
+		rep.verdict, rep.believed = st.Verdict, reportedOwner(st, vip.String())
 		if rep.believed != rep.to || next != "" && next != rep.to {
 			return errors.New("the election has not settled")
 		}
@@ -388,13 +405,11 @@ func (s *session) waitSuccessor(ctx context.Context, next string, rep *report) e
 
 // waitServed waits until the client is answered, and returns from when on it counts.
 func (s *session) waitServed(ctx context.Context) (time.Duration, error) {
-	err := s.poll(ctx, serveLimit, "the client to be served", func() error {
-		since := s.clock() - time.Second
-		sent, lost := s.client.lostSince(since)
-		if sent >= rate/2 && lost == 0 {
+	err := poll.Until(ctx, serveLimit, "the client to be served", func() error {
+		if m := s.seenSince(s.clock() - time.Second); m.Sent >= rate/2 && m.Lost == 0 {
 			return nil
 		}
-		m := measured(s.client.finished(0))
+		m := s.seenSince(0)
 		return fmt.Errorf("%d of %d requests lost, last error: %v", m.Lost, m.Sent, m.LastError)
 	})
 	return s.clock(), err
@@ -402,40 +417,19 @@ func (s *session) waitServed(ctx context.Context) (time.Duration, error) {
 
 // waitSettled says whether the client was served without a loss for a while.
 func (s *session) waitSettled(ctx context.Context) bool {
-	return s.poll(ctx, serveLimit, "the client to be served", func() error {
+	return poll.Until(ctx, serveLimit, "the client to be served", func() error {
 		// A request is known to be lost only when its timeout has passed.
-		sent, lost := s.client.lostSince(s.clock() - settled - requestTimeout)
-		if sent < int(settled.Seconds()*rate/2) || lost > 0 {
-			return fmt.Errorf("%d of %d lost", lost, sent)
+		m := s.seenSince(s.clock() - settled - requestTimeout)
+		if m.Sent < int(settled.Seconds()*rate/2) || m.Lost > 0 {
+			return fmt.Errorf("%d of %d lost", m.Lost, m.Sent)
 		}
 		return nil
 	}) == nil
 }
 
-// poll calls ok until it returns nil, the limit has passed or ctx ends.
-func (s *session) poll(ctx context.Context, limit time.Duration, what string, ok func() error) error {
-	for end := time.Now().Add(limit); ; {
-		began := time.Now()
-		err := ok()
-		if err == nil {
-			return nil
-		}
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if time.Now().After(end) {
-			return fmt.Errorf("waited %v for %s: %w", limit, what, err)
-		}
-		// What is waited for needs the processor too, of which a guest has one.
-		if err := sleep(ctx, max(50*time.Millisecond, time.Since(began))); err != nil {
-			return err
-		}
-	}
-}
-
-func (s *session) director(name string) director {
-	i := slices.IndexFunc(s.directors, func(d director) bool { return d.name == name })
-	return s.directors[i]
+// seenSince sums up the client's requests from an instant of the show.
+func (s *session) seenSince(at time.Duration) lab.Summary {
+	return lab.Summarize(s.load.Since(s.began.Add(at)), interval)
 }
 
 // clock is the time since the show began.
@@ -454,15 +448,4 @@ func names(hosts []*netns.Host) string {
 		out = append(out, h.Name())
 	}
 	return strings.Join(out, " ")
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/google/gopacket"
 	"github.com/google/gopacket/layers"
 	"github.com/google/gopacket/pcapgo"
+
+	"quorate/internal/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -65,11 +67,7 @@ const limit = time.Minute
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(limit); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", limit, what)
-		}
-	}
+	poll.Eventually(t, what, poll.True(ok))
 }
 
 // get fetches one line over TCP from one host's point of view.

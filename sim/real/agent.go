@@ -97,7 +97,7 @@ func (a *Agent) SetUp(args AgentHost, links *[]int) error {
 	if err != nil {
 		return err
 	}
-	a.own, a.carriers = own{h, args.Dir}, map[string]func(bool) error{}
+	a.own, a.carriers = newOwn(h, args.Dir), map[string]func(bool) error{}
 	if err := errors.Join(os.MkdirAll(args.Dir, 0o755), unplug(h)); err != nil {
 		return err
 	}

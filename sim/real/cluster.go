@@ -3,17 +3,18 @@ package real
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"quorate/config"
+	"quorate/internal/lab"
 	"quorate/internal/sibling"
 	"quorate/sim"
 	"quorate/sim/scenario"
@@ -51,27 +52,23 @@ type generation map[string]*config.Config
 
 func (h *host) stateDir() string { return filepath.Join(h.s.p.Dir, h.name+".state") }
 
-func (h *host) socket() string { return filepath.Join(h.runDir(), "ctl.sock") }
-
-// ctl runs clusterctl on a director and returns what it printed.
-func (h *host) ctl(args ...string) ([]byte, error) {
-	var out bytes.Buffer
-	_, err := h.ctlTo(&out, args...)
-	return out.Bytes(), err
+// asMember returns the host as a member of the cluster.
+func (h *host) asMember() lab.Director {
+	return lab.Director{Machine: h, Programs: h.s.programs, Name: h.name, Address: h.cards[0].base.Addr().String(),
+		StateDir: h.stateDir(), RunDir: h.runDir(), Flags: []string{"--log-format", "json"}}
 }
 
-// ctlTo runs clusterctl on a director and returns its exit status as well.
-func (h *host) ctlTo(out io.Writer, args ...string) (code int, err error) {
-	program, err := sibling.Find(h.s.p.BinDir, sibling.Clusterctl)
+// Run implements lab.Machine.
+func (h *host) Run(ctx context.Context, argv []string, stdout, stderr io.Writer) (int, error) {
+	p, err := h.Start(ctx, argv, stdout, stderr)
 	if err != nil {
 		return 0, err
 	}
-	code, err = run(h.s.ctx, h, out, append([]string{program, "--socket", h.socket()}, args...)...)
-	if err != nil {
-		err = fmt.Errorf("clusterctl %s on %s: %w", args[0], h.name, err)
-	}
-	return code, err
+	return p.Wait()
 }
+
+// ctl runs clusterctl on a member and returns what it printed.
+func (h *host) ctl(args ...string) (string, error) { return h.asMember().Ctl(h.s.ctx, args...) }
 
 // form makes the cluster and waits until all are voters. What that takes is not the scenario's
 // time.
@@ -86,9 +83,16 @@ func (s *session) form() error {
 		return errors.New("this step needs a director that runs clusterd, but all run keepalived or FRR")
 	}
 	s.generations = map[string]generation{}
-	token := ""
-	for i, h := range s.members {
-		if err := errors.Join(h.MkdirAll(h.stateDir(), 0o700), h.MkdirAll(h.runDir(), 0o755)); err != nil {
+	var err error
+	if s.programs.Clusterd, err = sibling.Find(s.p.BinDir, sibling.Clusterd); err != nil {
+		return err
+	}
+	if s.programs.Clusterctl, err = sibling.Find(s.p.BinDir, sibling.Clusterctl); err != nil {
+		return err
+	}
+	var directors []lab.Director
+	for _, h := range s.members {
+		if err := h.MkdirAll(h.stateDir(), 0o700); err != nil {
 			return err
 		}
 		if s.small {
@@ -97,73 +101,13 @@ func (s *session) form() error {
 				return fmt.Errorf("create a separate disk for %s: %w", h.name, err)
 			}
 		}
-		args := []string{"--name", h.name, "--address", h.cards[0].base.Addr().String(), "--state-dir",
-			h.stateDir(), "-o", "json"}
-		if i > 0 {
-			args = append([]string{"join", token}, args...)
-		} else {
-			args = append([]string{"init", "--unrestricted", "--uses",
-				strconv.Itoa(max(len(s.members)-1, 1))}, args...)
-		}
-		out, err := h.ctl(args...)
-		if err != nil {
-			return err
-		}
-		if i == 0 {
-			var made struct{ Token string }
-			if err := json.Unmarshal(out, &made); err != nil || made.Token == "" {
-				return fmt.Errorf("clusterctl init -o json: no token in %q", out)
-			}
-			token = made.Token
-		}
-		if err := h.startDaemon(); err != nil {
-			return err
-		}
+		directors = append(directors, h.asMember())
+	}
+	_, err = lab.Form(s.ctx, lab.FormOptions{}, directors...)
+	for _, h := range s.members {
 		h.logged = -1 // without a generation it elects nobody
-		if err := s.until("clusterd on "+h.name+" to listen",
-			func() bool { return h.Listens(h.socket()) }); err != nil {
-			return err
-		}
 	}
-	return s.until("all directors to join the cluster", func() bool { return s.members[0].voters() == len(s.members) })
-}
-
-// waitLimit bounds the waits that are not part of a scenario's time, such as for a process to start
-// or exit. Many labs may share the CPUs.
-const waitLimit = 2 * time.Minute
-
-// until waits for something that always comes.
-func (s *session) until(what string, ok func() bool) error {
-	for end := time.Now().Add(waitLimit); ; {
-		began := time.Now()
-		if ok() {
-			return nil
-		}
-		if time.Now().After(end) {
-			return fmt.Errorf("timed out after %v waiting for %s", waitLimit, what)
-		}
-		// What is waited for needs CPU time too.
-		if err := s.sleep(max(10*time.Millisecond, time.Since(began))); err != nil {
-			return err
-		}
-	}
-}
-
-// voters counts the voting members that a director reaches. It is 0 if the director does not answer.
-func (h *host) voters() (n int) {
-	var status struct {
-		Nodes []struct{ State, Role string }
-	}
-	out, _ := h.ctl("status", "-o", "json") // a bad verdict is an exit status too
-	if json.Unmarshal(out, &status) != nil {
-		return 0
-	}
-	for _, node := range status.Nodes {
-		if node.State != "unreachable" && node.Role != "learner" {
-			n++
-		}
-	}
-	return n
+	return err
 }
 
 // Push is "clusterctl push" by an operator who tries again, with the same id, where there was no
@@ -273,7 +217,7 @@ func (p *push) operate() (said string) {
 				continue
 			}
 			p.unfinished = nil
-			code, err := h.ctlTo(p, "push", p.file, "-m", p.id, "--id", p.id, "--timeout",
+			code, err := h.asMember().CtlTo(s.ctx, p, io.Discard, "push", p.file, "-m", p.id, "--id", p.id, "--timeout",
 				pushWait.String(), "-o", "jsonl")
 			switch {
 			case err == nil:
@@ -456,7 +400,7 @@ func (s *session) storeWrong() (wrong []string) {
 	}
 	list, err := up[0].ctl("token", "list", "-o", "json")
 	var made []json.RawMessage
-	if err = cmp.Or(err, json.Unmarshal(list, &made)); err != nil {
+	if err = cmp.Or(err, json.Unmarshal([]byte(list), &made)); err != nil {
 		return []string{err.Error()}
 	}
 	if len(made) < tokens {
@@ -465,7 +409,7 @@ func (s *session) storeWrong() (wrong []string) {
 	}
 	var newest int64
 	for _, a := range promised {
-		if newest = max(newest, a.generation); !strings.Contains(string(history), `"`+a.id+`"`) {
+		if newest = max(newest, a.generation); !strings.Contains(history, `"`+a.id+`"`) {
 			wrong = append(wrong, fmt.Sprintf("%s was acknowledged but is missing from the history on %s",
 				a.id,
 				up[0].name))

@@ -2,6 +2,7 @@ package real
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/poll"
 	"quorate/internal/sibling"
 	"quorate/sim"
 	"quorate/sim/scenario"
@@ -50,7 +52,10 @@ func (h *host) openLog() error {
 
 // startDaemon starts the program that the director runs.
 func (h *host) startDaemon() error {
-	if h.conf == nil && !h.member {
+	if h.member {
+		return h.asMember().Launch(h.s.ctx)
+	}
+	if h.conf == nil {
 		return fmt.Errorf("%s has no configuration", h.name)
 	}
 	if err := errors.Join(h.MkdirAll(h.runDir(), 0o755), h.openLog()); err != nil {
@@ -80,18 +85,23 @@ func (h *host) startDaemon() error {
 		}
 		args = []string{"-n", "-f", h.confPath(), "-i", h.name, "--run-dir", h.runDir(), "--log-format",
 			"json"}
-		if h.member {
-			args = []string{"-n", "--state-dir", h.stateDir(), "--run-dir", h.runDir(), "--log-format",
-				"json"}
-		} else if len(h.conf.VirtualServers) == 0 {
+		if len(h.conf.VirtualServers) == 0 {
 			args = append(args, "-P")
 		}
+	}
+	return h.Spawn(h.s.ctx, append([]string{program}, args...))
+}
+
+// Spawn implements lab.Machine. The program becomes the host's daemon.
+func (h *host) Spawn(ctx context.Context, argv []string) error {
+	if err := h.openLog(); err != nil {
+		return err
 	}
 	// Before the start, because the daemon may log its first state before Start returns.
 	if st, err := os.Stat(h.logPath()); err == nil {
 		h.logged = st.Size()
 	}
-	daemon, err := h.Start(h.s.ctx, append([]string{program}, args...), h.log, h.log)
+	daemon, err := h.Start(ctx, argv, h.log, h.log)
 	if err != nil {
 		return err
 	}
@@ -105,7 +115,7 @@ func (h *host) startDaemon() error {
 // ready waits until a daemon that was started takes part, and returns when; what a process needs
 // to start is not the scenario's time. One that never says so is left to the expectations.
 func (h *host) ready() time.Duration {
-	limit := waitLimit
+	limit := poll.Limit
 	if c := h.conf; c == nil || len(c.Instances) == 0 || c.Global.StartupDelay.V > 0 || !h.cards[0].up {
 		limit = 15 * time.Second // it may have no state to log
 	}
@@ -135,8 +145,8 @@ func (h *host) reload() error {
 func (h *host) ended() error {
 	select {
 	case <-h.gone:
-	case <-time.After(waitLimit):
-		return fmt.Errorf("the daemon on %s is still running after %v", h.name, waitLimit)
+	case <-time.After(poll.Limit):
+		return fmt.Errorf("the daemon on %s is still running after %v", h.name, poll.Limit)
 	}
 	h.s.set(func() { h.daemon = nil })
 	return nil

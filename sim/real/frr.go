@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/poll"
 	"quorate/sim/scenario"
 )
 
@@ -59,8 +60,8 @@ func (h *host) prepareFRR() (program string, args []string, err error) {
 		common(empty, "zebra.pid")...), h.log, h.log); err != nil {
 		return "", nil, err
 	}
-	if err := h.s.until("zebra on "+h.name+" to listen",
-		func() bool { return h.Listens(socket) }); err != nil {
+	if err := poll.Until(h.s.ctx, poll.Limit, "zebra on "+h.name+" to listen",
+		poll.True(func() bool { return h.Listens(socket) })); err != nil {
 		return "", nil, err
 	}
 	return filepath.Join(frrDir, "vrrpd"), common(file, "vrrpd.pid"), nil

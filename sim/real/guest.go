@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/poll"
 	"quorate/sim"
 	"quorate/sim/uml"
 )
@@ -58,7 +59,7 @@ func lendGuest(ctx context.Context, pool *uml.Pool, name string, devices int,
 		g.why = fmt.Errorf("the guest of %s: %w", name, err)
 		_ = lent.Line.SetReadDeadline(time.Unix(1, 0)) // nothing comes any more
 	}()
-	_ = lent.Line.SetReadDeadline(time.Now().Add(waitLimit))
+	_ = lent.Line.SetReadDeadline(time.Now().Add(poll.Limit))
 	err = hear(lent.Line, hello(word))
 	if err == nil {
 		_, err = io.WriteString(lent.Line, hello(word))
@@ -119,7 +120,7 @@ func (g *guest) end() {
 	g.rpc.Go("Agent.End", true, new(bool), nil) // it has no time to answer
 	select {
 	case <-g.ended:
-	case <-time.After(waitLimit):
+	case <-time.After(poll.Limit):
 		g.uml.Close()
 	}
 	_ = g.rpc.Close()

@@ -1,16 +1,10 @@
 package real
 
 import (
-	"bufio"
-	"errors"
-	"fmt"
-	"io"
-	"net"
-	"net/netip"
-	"os"
-	"syscall"
+	"context"
 	"time"
 
+	"quorate/internal/lab"
 	"quorate/sim/scenario"
 )
 
@@ -33,8 +27,7 @@ func (l *load) hold(c *held, first time.Duration) {
 	s := l.s
 	tick := time.NewTimer(first)
 	defer tick.Stop()
-	var conn net.Conn
-	var answers *bufio.Reader
+	var conn *lab.Conn
 	for {
 		select {
 		case <-s.ctx.Done():
@@ -46,12 +39,11 @@ func (l *load) hold(c *held, first time.Duration) {
 		}
 		tick.Reset(heldOpen * l.every)
 		if conn == nil {
-			var err error
-			if conn, err = l.host.connect(s.ctx, netip.AddrPortFrom(l.vip, l.port)); err != nil {
-				conn = nil
+			handshake, cancel := context.WithTimeout(s.ctx, time.Second)
+			conn, _ = l.client(heldPatience).Dial(handshake)
+			if cancel(); conn == nil {
 				continue
 			}
-			answers = bufio.NewReader(conn)
 			s.watch.Lock()
 			c.open = true
 			l.opened++
@@ -63,11 +55,11 @@ func (l *load) hold(c *held, first time.Duration) {
 		n := l.questions
 		l.asked(c.asked, n)
 		s.watch.Unlock()
-		server, err := askOn(conn, answers)
+		err := conn.Ask()
 		s.watch.Lock()
 		c.asked = 0
 		if err == nil {
-			l.answered(s.fabric.now(), n, server)
+			l.answered(s.fabric.now(), n, conn.Last().Server)
 		} else {
 			_ = conn.Close()
 			conn, c.open = nil, false
@@ -75,26 +67,6 @@ func (l *load) hold(c *held, first time.Duration) {
 		}
 		s.watch.Unlock()
 	}
-}
-
-// askOn puts a question after which the server leaves the connection open.
-func askOn(conn net.Conn, answers *bufio.Reader) (server string, err error) {
-	if err := conn.SetDeadline(time.Now().Add(heldPatience)); err != nil {
-		return "", err
-	}
-	if _, err = io.WriteString(conn, questionHeld); err == nil {
-		server, err = answers.ReadString('\n')
-	}
-	var no syscall.Errno
-	switch {
-	case err == nil:
-		return server[:len(server)-1], nil
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return "", fmt.Errorf("no answer within %v", heldPatience)
-	case errors.As(err, &no):
-		return "", no
-	}
-	return "", err
 }
 
 // ExpectConnections judges those that clients keep open.

@@ -1,13 +1,16 @@
 package real
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"net/netip"
 	"slices"
+	"syscall"
 	"time"
 
+	"quorate/internal/lab"
 	"quorate/sim"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
@@ -117,6 +120,10 @@ func (l *load) run() {
 	}
 }
 
+func (l *load) client(timeout time.Duration) lab.Client {
+	return lab.Client{Host: l.host.ns, To: netip.AddrPortFrom(l.vip, l.port), Timeout: timeout}
+}
+
 // connect opens a connection at every tick and asks one question.
 func (l *load) connect() {
 	tick := time.NewTicker(l.every)
@@ -127,13 +134,13 @@ func (l *load) connect() {
 		l.asked(begun, n)
 		l.s.watch.Unlock()
 		go func() {
-			server, err := l.host.ask(l.s.ctx, netip.AddrPortFrom(l.vip, l.port))
+			e := l.client(time.Second).Ask(l.s.ctx)
 			l.s.watch.Lock()
 			defer l.s.watch.Unlock()
-			if err == nil {
-				l.answered(l.s.fabric.now(), n, server)
+			if e.Err == nil {
+				l.answered(l.s.fabric.now(), n, e.Server)
 			} else if begun >= l.marked {
-				l.lose(err)
+				l.lose(e.Err)
 			}
 		}()
 		select {
@@ -153,7 +160,11 @@ func (l *load) lose(err error) {
 		l.reasons = map[string]int{}
 	}
 	l.lost++
-	l.reasons[err.Error()]++
+	reason := "no answer"
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		reason = errno.Error()
+	}
+	l.reasons[reason]++
 }
 
 // why lists the causes of lost connections, each after a comma.

@@ -20,6 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/lab"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/sim"
@@ -88,10 +89,9 @@ func run(ctx context.Context, m machine, out io.Writer, argv ...string) (code in
 }
 
 // own is a machine that is a namespace of this kernel.
-type own struct {
-	*netns.Host
-	dir string // working directory of its programs
-}
+type own struct{ lab.Namespace }
+
+func newOwn(h *netns.Host, dir string) own { return own{lab.Namespace{Host: h, Dir: dir}} }
 
 type ownProcess struct{ *netns.Cmd }
 
@@ -108,7 +108,7 @@ func (p ownProcess) Wait() (code int, err error) {
 
 func (o own) Start(ctx context.Context, argv []string, out, errOut io.Writer) (Process, error) {
 	cmd := o.Command(ctx, argv[0], argv[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = o.dir, direct(out), direct(errOut)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = o.Dir, direct(out), direct(errOut)
 	return ownProcess{cmd}, cmd.Start()
 }
 
@@ -128,17 +128,7 @@ func (o own) Write(path string, text []byte, mode os.FileMode) error {
 	return os.Rename(path+".new", path)
 }
 
-func (o own) MkdirAll(path string, mode os.FileMode) error { return os.MkdirAll(path, mode) }
-
 func (o own) RemoveAll(path string) error { return os.RemoveAll(path) }
-
-func (o own) Listens(socket string) bool {
-	conn, err := net.Dial("unix", socket)
-	if err == nil {
-		_ = conn.Close()
-	}
-	return err == nil
-}
 
 // ipvsFile is the table of the namespace of the thread that reads it.
 const ipvsFile = "/proc/thread-self/net/ip_vs"

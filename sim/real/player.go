@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/lab"
 	"quorate/sim"
 	"quorate/sim/netns"
 	"quorate/sim/scenario"
@@ -124,17 +125,18 @@ func (s *session) gone() error {
 
 // session is one scenario being played.
 type session struct {
-	p      *Player
-	lang   scenario.Language
-	ctx    context.Context
-	cancel func()
-	lab    *netns.Lab
-	fabric *fabric
-	hosts  []*host
-	pool   *uml.Pool
-	guests []*guest // lent by it
-	seed   uint64
-	stp    time.Duration
+	programs lab.Programs // of the members
+	p        *Player
+	lang     scenario.Language
+	ctx      context.Context
+	cancel   func()
+	lab      *netns.Lab
+	fabric   *fabric
+	hosts    []*host
+	pool     *uml.Pool
+	guests   []*guest // lent by it
+	seed     uint64
+	stp      time.Duration
 	// querier counts the verbs igmp, so that a querier knows when it is told to stop.
 	querier int
 	vips    []netip.Addr
@@ -363,7 +365,7 @@ func (s *session) World(c scenario.World) error {
 			links, err = h.guest.setUp(s.p.Dir, info.Cards)
 		} else {
 			h.ns, err = s.lab.AddHost(info.Name, info.Cards[0].Addr.String())
-			h.machine = own{h.ns, s.p.Dir}
+			h.machine = newOwn(h.ns, s.p.Dir)
 		}
 		if err != nil {
 			return err

@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/lab"
 	"quorate/sim/scenario"
 )
 
@@ -108,52 +105,32 @@ func (h *host) change(p *program, port int, state string) (err error) {
 		return nil
 	case "down":
 		p.end, err = h.blackhole(port)
-		return err
+	case "hang":
+		p.end, err = h.hang(port)
+	default:
+		p.end, err = lab.Serve(h.ns, lab.TCP, uint16(port))
 	}
+	return err
+}
+
+// hang accepts connections and never answers.
+func (h *host) hang(port int) (end func(), err error) {
 	ln, err := h.ns.Listen("tcp4", ":"+strconv.Itoa(port))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ctx, cancel := context.WithCancel(h.s.ctx)
-	p.end = func() { cancel(); _ = ln.Close() }
 	go func() {
 		for {
 			conn, err := ln.Accept()
 			if err != nil {
 				return
 			}
-			go answer(ctx, conn, state, h.name)
+			context.AfterFunc(ctx, func() { _ = conn.Close() })
 		}
 	}()
-	return nil
+	return func() { cancel(); _ = ln.Close() }, nil
 }
-
-// answer is one connection: a name for a question, or, by a program that hangs, nothing.
-func answer(ctx context.Context, conn net.Conn, state, name string) {
-	defer func() { _ = conn.Close() }()
-	if state == "hang" {
-		<-ctx.Done()
-		return
-	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	question := make([]byte, 1)
-	for {
-		_ = conn.SetDeadline(time.Now().Add(time.Minute))
-		if _, err := conn.Read(question); err != nil {
-			return
-		}
-		if string(question) != questionHeld {
-			_, _ = io.WriteString(conn, name)
-			return
-		}
-		if _, err := io.WriteString(conn, name+"\n"); err != nil {
-			return
-		}
-	}
-}
-
-// questionHeld is a question after which others follow.
-const questionHeld = "+"
 
 // blackhole opens a listener whose socket filter drops every SYN.
 func (h *host) blackhole(port int) (end func(), err error) {
@@ -174,46 +151,4 @@ func (h *host) blackhole(port int) (end func(), err error) {
 		_ = unix.Shutdown(fd, unix.SHUT_RDWR) // a process that is being started may have a copy of it
 		_ = unix.Close(fd)
 	}, nil
-}
-
-// connect waits for a second at most.
-func (h *host) connect(ctx context.Context, at netip.AddrPort) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	conn, err := h.ns.DialContext(ctx, "tcp4", at.String())
-	var no syscall.Errno
-	switch {
-	case err == nil:
-		return conn, nil
-	case errors.As(err, &no):
-		return nil, no
-	}
-	return nil, errors.New("no answer")
-}
-
-// ask is one question of a client, as package sim's clients put it.
-func (h *host) ask(ctx context.Context, at netip.AddrPort) (server string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	conn, err := h.connect(ctx, at)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = conn.Close() }()
-	deadline, _ := ctx.Deadline()
-	if err := conn.SetDeadline(deadline); err != nil {
-		return "", err
-	}
-	if _, err := io.WriteString(conn, "?"); err != nil {
-		return "", err
-	}
-	b, err := io.ReadAll(io.LimitReader(conn, 64))
-	if name := strings.TrimSpace(string(b)); name != "" {
-		return name, nil
-	}
-	var late net.Error
-	if errors.As(err, &late) && late.Timeout() {
-		err = nil
-	}
-	return "", errors.Join(errors.New("no answer"), err)
 }

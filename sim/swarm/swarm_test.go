@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/sim"
 	"quorate/sim/scenario"
@@ -38,9 +39,7 @@ func attempt(text string, machine func() sim.Machine) (printed string, err error
 // TestRandomScenarios searches: go test ./sim/swarm -run Random -seeds 100000. A failing seed is shrunk
 // and printed as a scenario; fixed, it belongs into corpus. The tests of cmd/clusterlab play more.
 func TestRandomScenarios(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plays many scenarios")
-	}
+	testenv.Heavy(t)
 	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 20)); seed++ {
 		text := Random(seed)
 		_, err := attempt(text, nil)
@@ -59,9 +58,7 @@ func TestRandomScenarios(t *testing.T) {
 // TestRandomLeases searches for two owners of an address that only one may have. scripts/soak runs the
 // large search, with clusterctl sim swarm --leases.
 func TestRandomLeases(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plays many scenarios")
-	}
+	testenv.Heavy(t)
 	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 100)); seed++ {
 		if printed, err := attempt(Leases(seed), nil); err != nil {
 			t.Fatalf("seed %d: %v\n\n%s\n--- it prints\n%s", seed, err, Leases(seed), printed)
@@ -87,9 +84,7 @@ func (m *mutant) Ready() []node.Action {
 
 // The search must bite: each of these mistakes has to be found within a few seeds.
 func TestRandomScenariosFindMistakes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plays many scenarios")
-	}
+	testenv.Heavy(t)
 	tests := []struct {
 		name string
 		m    mutant
@@ -161,9 +156,7 @@ func TestShrinkKeepsTheWait(t *testing.T) {
 // Equal seeds give equal runs, to the last octet on a wire, also on a machine that is busy: with
 // the store, its disks and real servers.
 func TestSeedsAreTheSameUnderLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plays many scenarios")
-	}
+	testenv.Heavy(t)
 	trace := func(seed uint64) string {
 		sc, err := scenario.Parse("random", Random(seed))
 		if err != nil {

@@ -12,6 +12,9 @@ const bootsAtOnce = 2
 
 // Pool lends booted guests, and boots one where none is free. The zero value is ready for use.
 type Pool struct {
+	// MemoryMB is the memory of each guest; default DefaultMemoryMB.
+	MemoryMB int
+
 	mu    sync.Mutex
 	free  []*Guest
 	boots chan struct{}
@@ -40,7 +43,7 @@ func (p *Pool) Get(ctx context.Context, interfaces int) (*Guest, error) {
 	// Whoever waits may give up, but a guest that runs outlives its first user.
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
-	return Boot(life, Machine{Interfaces: interfaces})
+	return Boot(life, Machine{Interfaces: interfaces, MemoryMB: p.MemoryMB})
 }
 
 // Put gives a guest back whose last job has ended.

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/sim/uml"
 )
@@ -95,7 +96,7 @@ func TestCancel(t *testing.T) {
 	defer cancel()
 	job := shell(`echo "dir=$TMPDIR"; (sleep 1000) & sleep 1000`)
 	var out output
-	job.Stdout = &out
+	job.Stdout, job.Timeout = &out, time.Hour
 	done := make(chan error, 1)
 	go func() {
 		_, err := uml.Run(ctx, job)
@@ -113,12 +114,10 @@ func TestCancel(t *testing.T) {
 		}
 	}
 	cancel()
-	start := time.Now()
-	if err := <-done; !errors.Is(err, context.Canceled) {
+	var err error
+	poll.Returns(t, "the cancelled run", func() { err = <-done })
+	if !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want Canceled", err)
-	}
-	if took := time.Since(start); took > 10*time.Second {
-		t.Errorf("ended %s after the cancellation", took)
 	}
 	dir := guestDir(t, out.String())
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {

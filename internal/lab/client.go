@@ -1,0 +1,111 @@
+package lab
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"quorate/sim/netns"
+)
+
+// Client uses one service from a host of a lab. The servers are those of [Serve].
+type Client struct {
+	Host     *netns.Host
+	To       netip.AddrPort
+	Protocol Protocol // default TCP
+	// From are source addresses, which OpenMany and Load take in turn: a persistent service keeps one
+	// address on one server. By default the kernel chooses.
+	From []netip.Addr
+	// Timeout limits a handshake or a request. The default is 10 s.
+	Timeout time.Duration
+}
+
+// Ask makes one request on a new connection. Over UDP it sends a single datagram.
+func (c Client) Ask(ctx context.Context) Exchange { return c.ask(ctx, 0) }
+
+func (c Client) ask(ctx context.Context, turn int) Exchange {
+	e := Exchange{Sent: time.Now()}
+	var conn *Conn
+	if conn, e.Err = c.dial(ctx, turn); e.Err == nil {
+		e.Server, e.Err = conn.request(e.Sent.Add(conn.timeout), true)
+		_ = conn.Close()
+	}
+	e.Done = time.Now()
+	return e
+}
+
+// Dial opens a long-lived connection without a request. ctx limits only the handshake.
+func (c Client) Dial(ctx context.Context) (*Conn, error) { return c.dial(ctx, 0) }
+
+// Open opens a long-lived connection and makes a first request.
+func (c Client) Open(ctx context.Context) (*Conn, error) {
+	conns, err := c.OpenMany(ctx, 1)
+	if err != nil {
+		return nil, err
+	}
+	return conns[0], nil
+}
+
+// OpenMany is Open for n connections. After an error, none is open.
+func (c Client) OpenMany(ctx context.Context, n int) (conns Conns, err error) {
+	err = c.Host.Do(func() error { // once, because entering a namespace is slow in a guest
+		for turn := range n {
+			conn, err := c.dialHere(ctx, turn)
+			if err != nil {
+				return err
+			}
+			conns = append(conns, conn)
+		}
+		return nil
+	})
+	if err == nil {
+		_, err = conns.Ask()
+	}
+	if err != nil {
+		conns.Close()
+		return nil, fmt.Errorf("open a long-lived connection: %w", err)
+	}
+	return conns, nil
+}
+
+func (c Client) dial(ctx context.Context, turn int) (conn *Conn, err error) {
+	err = c.Host.Do(func() (err error) {
+		conn, err = c.dialHere(ctx, turn)
+		return err
+	})
+	return conn, err
+}
+
+// dialHere must run in the client's namespace.
+func (c Client) dialHere(ctx context.Context, turn int) (*Conn, error) {
+	dialer := net.Dialer{Timeout: cmp.Or(c.Timeout, defaultTimeout), KeepAlive: -1}
+	if len(c.From) > 0 {
+		from := netip.AddrPortFrom(c.From[turn%len(c.From)], 0)
+		if dialer.LocalAddr = net.TCPAddrFromAddrPort(from); c.Protocol == UDP {
+			dialer.LocalAddr = net.UDPAddrFromAddrPort(from)
+		}
+	} else if c.Protocol != UDP {
+		dialer.Control = c.connectEarly
+	}
+	socket, err := dialer.DialContext(ctx, string(cmp.Or(c.Protocol, TCP)), c.To.String())
+	if err != nil {
+		return nil, err
+	}
+	conn := NewConn(socket)
+	conn.timeout = dialer.Timeout
+	return conn, nil
+}
+
+// connectEarly starts the handshake, which in a lab usually completes within the system call. The dialer
+// then need not wait for the poller, which costs two thread switches and up to 40 ms in a busy guest.
+func (c Client) connectEarly(_, _ string, raw syscall.RawConn) error {
+	var peer syscall.Sockaddr = &syscall.SockaddrInet6{Addr: c.To.Addr().As16(), Port: int(c.To.Port())}
+	if c.To.Addr().Is4() {
+		peer = &syscall.SockaddrInet4{Addr: c.To.Addr().As4(), Port: int(c.To.Port())}
+	}
+	return raw.Control(func(fd uintptr) { _ = syscall.Connect(int(fd), peer) }) // the dialer gets any error again
+}
