@@ -2,15 +2,14 @@ package netnstests
 
 import (
 	"fmt"
-	"io"
-	"net/http"
+	"net/netip"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"quorate/internal/lab"
 	"quorate/internal/routerlab"
-	"quorate/sim/held"
 )
 
 const operatedConf = `cluster {
@@ -48,15 +47,7 @@ func TestBGPOperations(t *testing.T) {
 		"echo 0 | tee conf/*/send_redirects")
 	w.sh("client", "ip route add default via 192.168.2.1")
 	w.ctl("rs1", "realserver", "setup", "--vip", routedVIP.String())
-	ln, err := w.lab.Host("rs1").Listen("tcp", ":80")
-	if err != nil {
-		t.Fatal(err)
-	}
-	web := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, "rs1")
-	})}
-	go func() { _ = web.Serve(ln) }()
-	t.Cleanup(func() { _ = web.Close() })
+	w.web("rs1")
 	r := w.startBGPRouter(routerlab.BIRD, "d1", "d2")
 	w.form("d1", "d2")
 	w.prints("d1", "push "+w.write("good.conf", operatedConf), 0)
@@ -93,19 +84,12 @@ func TestBGPOperations(t *testing.T) {
 }
 
 // holdRouted opens connections to routedVIP that keep sending requests.
-func (w *world) holdRouted(n int) (list []*held.Conn) {
+func (w *world) holdRouted(n int) (list lab.Conns) {
 	w.Helper()
-	for range n {
-		conn, err := w.lab.Host("client").DialContext(w.ctx, "tcp", routedVIP.String()+":80")
-		if err != nil {
-			w.Fatal(err)
-		}
-		c := held.New(conn)
-		if err := c.Ask(); err != nil {
-			w.Fatal(err)
-		}
+	list, err := w.clientOf(netip.AddrPortFrom(routedVIP, 80)).OpenMany(w.ctx, n)
+	w.check(err)
+	for _, c := range list {
 		go c.Keep(w.ctx, time.Second)
-		list = append(list, c)
 	}
 	return list
 }

@@ -1,15 +1,14 @@
 package netnstests
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"quorate/internal/lab"
 )
 
 // ctlLimit bounds one clusterctl; in a guest everything is slow.
@@ -19,6 +18,18 @@ func (w *world) stateDir(host string) string { return filepath.Join(w.dir, host,
 func (w *world) runDir(host string) string   { return filepath.Join(w.dir, host, "run") }
 func (w *world) socket(host string) string   { return filepath.Join(w.runDir(host), "ctl.sock") }
 func (w *world) address(host string) string  { return addresses[host] + ":" + clusterPort }
+
+// director returns the director on a host. It runs the programs of this tree, unless install has put others
+// on the host.
+func (w *world) director(host string) lab.Director {
+	bin := filepath.Join(w.dir, host, "installed")
+	if _, err := os.Stat(bin); err != nil {
+		bin = os.Getenv(binEnv)
+	}
+	d := lab.NewDirector(w.machine(host), lab.ProgramsIn(bin), w.dir)
+	d.Address = w.address(host)
+	return d
+}
 
 // result is what an operator sees of a command.
 type result struct {
@@ -32,25 +43,20 @@ func (r result) String() string { return fmt.Sprintf("exit %d\n%s%s", r.code, r.
 // tryCtl runs clusterctl on a host.
 func (w *world) tryCtl(host string, args ...string) result {
 	w.Helper()
-	return w.tryCtlOf(program(w, "clusterctl"), host, args...)
+	return w.tryCtlOf(w.director(host).Clusterctl, host, args...)
 }
 
 // tryCtlOf runs another build of it.
 func (w *world) tryCtlOf(clusterctl, host string, args ...string) result {
 	w.Helper()
-	ctx, cancel := context.WithTimeout(w.ctx, ctlLimit)
-	defer cancel()
-	cmd := w.lab.Host(host).Command(ctx, clusterctl, append([]string{"--socket", w.socket(host)},
-		args...)...)
-	cmd.Dir = w.dir
+	d := w.director(host)
+	d.Clusterctl = clusterctl
 	var out, errOut strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &errOut
-	err := cmd.Run()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		w.Fatalf("clusterctl %v on %s: %v", args, host, err)
+	code, err := d.CtlTo(w.ctx, &out, &errOut, args...)
+	if code == 0 {
+		w.check(err)
 	}
-	return result{cmd.ProcessState.ExitCode(), out.String(), errOut.String()}
+	return result{code, out.String(), errOut.String()}
 }
 
 // ctl runs clusterctl, which must succeed, and returns its output.
@@ -66,11 +72,8 @@ func (w *world) ctl(host string, args ...string) string {
 // clusterd starts the daemon of a host and waits until it answers.
 func (w *world) clusterd(host string) {
 	w.Helper()
-	w.startClusterd(host)
+	w.check(w.director(host).Start(w.ctx))
 	w.eventually(20*time.Second, "clusterd on "+host+" answers", func() string {
-		if _, err := os.Stat(w.socket(host)); err != nil { // much cheaper than clusterctl
-			return err.Error()
-		}
 		if _, r := w.tryStatus(host); r.code != 0 && r.out == "" {
 			return r.err
 		}
@@ -81,55 +84,30 @@ func (w *world) clusterd(host string) {
 // startClusterd starts the daemon and does not wait.
 func (w *world) startClusterd(host string) {
 	w.Helper()
-	for _, dir := range []string{w.stateDir(host), w.runDir(host)} {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			w.Fatal(err)
-		}
-	}
-	w.start(host, program(w, "clusterd"), "-n", "--state-dir", w.stateDir(host), "--run-dir", w.runDir(host))
+	w.check(w.director(host).Launch(w.ctx))
 }
 
 // form makes the hosts a cluster with init and join, and returns the token.
 func (w *world) form(hosts ...string) (token string) {
 	w.Helper()
-	first := hosts[0]
-	out := w.ctl(first, "init", "--unrestricted", "--name", first, "--address", w.address(first),
-		"--state-dir", w.stateDir(first),
-		"--uses", "10", "-o", "json")
-	var made struct{ Token string }
-	if err := json.Unmarshal([]byte(out), &made); err != nil || made.Token == "" {
-		w.Fatalf("clusterctl init -o json: no token in %q (%v)", out, err)
-	}
-	w.clusterd(first)
-	for _, h := range hosts[1:] {
-		w.ctl(h, "join", made.Token, "--name", h, "--address", w.address(h), "--state-dir", w.stateDir(h))
-		w.clusterd(h)
-	}
-	w.ready(first, hosts...)
-	return made.Token
+	return w.formWith(lab.FormOptions{SpareJoins: 11 - len(hosts)}, hosts...)
 }
 
-// clusterStatus is what "clusterctl status -o json" says, as far as tests look.
-type clusterStatus struct {
-	Verdict    string
-	Etcd       string
-	Quorum     bool
-	Leader     string
-	Generation int64
-	Nodes      []struct {
-		Name, State, Role string
-		Generation        int64
+func (w *world) formWith(o lab.FormOptions, hosts ...string) (token string) {
+	w.Helper()
+	var directors []lab.Director
+	for _, h := range hosts {
+		directors = append(directors, w.director(h))
 	}
-	VIPs []struct {
-		VIP, Instance, Owner string
-		Owners               []string
-	}
+	token, err := lab.Form(w.ctx, o, directors...)
+	w.check(err)
+	return token
 }
 
-func (w *world) tryStatus(host string) (clusterStatus, result) {
+func (w *world) tryStatus(host string) (lab.Status, result) {
 	w.Helper()
 	r := w.tryCtl(host, "status", "-o", "json")
-	var st clusterStatus
+	var st lab.Status
 	if r.out != "" {
 		if err := json.Unmarshal([]byte(r.out), &st); err != nil {
 			w.Fatalf("status -o json on %s: %v: %v", host, err, r)
@@ -139,7 +117,7 @@ func (w *world) tryStatus(host string) (clusterStatus, result) {
 }
 
 // status must be answered, whatever the verdict.
-func (w *world) status(host string) clusterStatus {
+func (w *world) status(host string) lab.Status {
 	w.Helper()
 	st, r := w.tryStatus(host)
 	if r.out == "" {
@@ -152,40 +130,13 @@ func (w *world) status(host string) clusterStatus {
 // up.
 func (w *world) ready(host string, members ...string) {
 	w.Helper()
-	w.eventually(30*time.Second, fmt.Sprintf("%v are members with quorum", members), func() string {
-		st, r := w.tryStatus(host)
-		if r.out == "" {
-			return r.String() // it may just be replaced
-		}
-		up := map[string]bool{}
-		for _, n := range st.Nodes {
-			up[n.Name] = n.State != "unreachable" && n.Role != "learner"
-		}
-		for _, m := range members {
-			if !up[m] || !st.Quorum {
-				return fmt.Sprintf("%+v", st)
-			}
-		}
-		return ""
-	})
+	w.check(w.director(host).WaitMembers(w.ctx, members...))
 }
 
 // runs waits until every host runs a generation.
 func (w *world) runs(generation int64, hosts ...string) {
 	w.Helper()
-	w.eventually(20*time.Second, fmt.Sprintf("%v run generation %d", hosts, generation), func() string {
-		st := w.status(hosts[0])
-		got := map[string]int64{}
-		for _, n := range st.Nodes {
-			got[n.Name] = n.Generation
-		}
-		for _, h := range hosts {
-			if got[h] != generation {
-				return fmt.Sprintf("%+v", st)
-			}
-		}
-		return ""
-	})
+	w.check(w.director(hosts[0]).WaitGeneration(w.ctx, generation, hosts...))
 }
 
 // says waits until a host's status names the owner of the address; workers report every other

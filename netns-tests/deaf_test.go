@@ -278,9 +278,7 @@ func TestLossAndLoad(t *testing.T) {
 		}
 	}
 
-	if os.Getenv("QUORATE_SOAK") != "" {
-		*lossFor = time.Hour
-	}
+	*lossFor = testenv.SoakSize(*lossFor, time.Hour)
 	long := *lossFor > 5*time.Minute
 	r := rand.New(rand.NewPCG(seed(t), 4))
 	for end := time.Now().Add(*lossFor); time.Now().Before(end); {
@@ -288,7 +286,7 @@ func TestLossAndLoad(t *testing.T) {
 		for range 5 {
 			ctx, cancel := context.WithTimeout(w.ctx, time.Duration(r.IntN(1000))*time.Millisecond)
 			var busy sync.WaitGroup
-			for n := r.IntN(5); long && n > 0; n-- { // else other tests are load enough, and suffer from it
+			for n := r.IntN(5); (long || testenv.Soak()) && n > 0; n-- { // else other tests are load enough, and suffer from it
 				busy.Go(func() { _ = exec.CommandContext(ctx, "sh", "-c", "while :; do :; done").Run() })
 			}
 			busy.Wait()

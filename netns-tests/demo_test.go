@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/poll"
 	"quorate/sim/uml"
 )
 
@@ -120,11 +121,10 @@ func TestDemoInterrupted(t *testing.T) {
 			if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
 				t.Fatal(err)
 			}
-			began := time.Now()
-			_ = cmd.Wait()
-			if code := cmd.ProcessState.ExitCode(); code != 130 || time.Since(began) > 10*time.Second {
-				t.Errorf("exit status %d after %v, want 130 within seconds:\n%s", code, time.Since(began),
-					out.String())
+			poll.Returns(t, "the demo", func() { _ = cmd.Wait() })
+			// A demo that ignored the signal would go on to its fault, or be killed after 15 s.
+			if code := cmd.ProcessState.ExitCode(); code != 130 || strings.Contains(out.String(), "loses power") {
+				t.Errorf("exit status %d, want 130 before the fault:\n%s", code, out.String())
 			}
 			if left := running(t, tmp, bin); len(left) > 0 {
 				t.Errorf("still running: %q", left)

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -43,16 +41,7 @@ func newDesk(t *testing.T, page string, steps []manual.Step) *desk {
 		if strings.HasPrefix(h.Name(), "rs") {
 			w.direct(h.Name())
 		}
-		ln, err := h.Listen("tcp4", ":80") // on directors for examples/vip-only.conf
-		if err != nil {
-			t.Fatal(err)
-		}
-		web := &http.Server{ReadHeaderTimeout: time.Minute,
-			Handler: http.HandlerFunc(func(r http.ResponseWriter, _ *http.Request) {
-				_, _ = io.WriteString(r, h.Name()+"\n")
-			})}
-		go func() { _ = web.Serve(ln) }()
-		t.Cleanup(func() { _ = web.Close() })
+		w.web(h.Name()) // on directors for examples/vip-only.conf
 	}
 	d := &desk{world: w}
 	home := filepath.Join(w.dir, "home")

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"quorate/sim/held"
+	"quorate/internal/lab"
 )
 
 const (
@@ -38,7 +38,7 @@ type echo struct {
 type vipClient struct {
 	stop   func()
 	echoes []echo // complete once stop has returned
-	conns  []*held.Conn
+	conns  lab.Conns
 }
 
 func startClient(g *group) *vipClient {
@@ -48,13 +48,11 @@ func startClient(g *group) *vipClient {
 	var pinging sync.WaitGroup
 	c.stop = func() { cancel(); pinging.Wait() }
 	if !g.setup.virtualServer || g.setup.ipvs {
-		for i := range heldConns {
-			conn, err := host.DialContext(ctx, "tcp", netip.AddrPortFrom(g.vip, 80).String())
-			g.must(err)
-			h := held.New(conn)
-			g.Cleanup(func() { _ = h.Close() })
-			g.must(h.Ask())
-			c.conns = append(c.conns, h)
+		var err error
+		c.conns, err = g.clientOf(netip.AddrPortFrom(g.vip, 80)).OpenMany(ctx, heldConns)
+		g.must(err)
+		g.Cleanup(c.conns.Close)
+		for i, h := range c.conns {
 			time.AfterFunc(time.Duration(i)*heldTurn, func() { h.Keep(ctx, heldConns*heldTurn) })
 		}
 	}
@@ -107,15 +105,7 @@ func (c *vipClient) measure(o *outcome, from, to time.Time) {
 	time.Sleep(pingTimeout)
 	c.stop()
 	o.lost, o.unsent, o.noise = pingLoss(c.echoes, from, to)
-	errs := make(chan error)
-	for _, h := range c.conns {
-		go func() { errs <- h.Ask() }()
-	}
-	for range c.conns {
-		if err := <-errs; err != nil {
-			o.broken = err
-		}
-	}
+	_, o.broken = c.conns.Ask()
 }
 
 // pingLoss counts only pings that were sent. unsent is the time that the client skipped next to

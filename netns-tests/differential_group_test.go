@@ -2,8 +2,6 @@ package netnstests
 
 import (
 	"fmt"
-	"io"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -160,13 +158,7 @@ func (g *group) serve() {
 		g.direct("rs1")
 	}
 	for _, h := range hosts {
-		ln, err := g.lab.Host(h).Listen("tcp4", ":80")
-		g.must(err)
-		web := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			_, _ = io.WriteString(w, h)
-		})}
-		go func() { _ = web.Serve(ln) }()
-		g.Cleanup(func() { _ = web.Close() })
+		g.web(h)
 	}
 }
 

@@ -3,7 +3,6 @@ package netnstests
 import (
 	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -41,15 +40,19 @@ func (tr trial) name() string {
 }
 
 // trials lists what to play with the given setups: each fault with the setups that it names, or
-// with QUORATE_SOAK the whole table.
+// in a soak this round's part of the whole table.
 func trials(setups ...setup) (list []trial) {
-	soak := os.Getenv("QUORATE_SOAK") != ""
+	row := 0
 	for i, f := range faults() {
 		for j, s := range setups {
 			for k, phase := range phases {
 				rotating := k == (i+j)%len(phases)
-				whole := soak && (rotating || s.allPhases) && (!s.ipvs || f.inGuest)
-				if whole || rotating && slices.Contains(f.short, s.name) {
+				taken := rotating && slices.Contains(f.short, s.name)
+				if testenv.Soak() && (rotating || s.allPhases) && (!s.ipvs || f.inGuest) {
+					taken = testenv.SoakTakes(row)
+					row++
+				}
+				if taken {
 					list = append(list, trial{s, f, phase})
 				}
 			}
@@ -85,7 +88,7 @@ func TestDifferentialOnIPVS(t *testing.T) {
 	players := []contender{{kindCluster, 2}, {kindKeepalived, 2}}
 	for _, tr := range trials(ipvsSetup) {
 		t.Run(tr.name(), func(t *testing.T) {
-			if !inGuest(t, func() []string { return []string{"QUORATE_SOAK=" + os.Getenv("QUORATE_SOAK")} }) {
+			if !inGuest(t) {
 				return
 			}
 			var table resultTable

@@ -152,13 +152,17 @@ func TestECMPConnections(t *testing.T) {
 		l.rs("add", 5, 4)
 		l.play(conns, "freeze", "drain", "add")
 	})
-	if !ecmpSoak() {
-		return
+	row := 0
+	soak := func(c ecmpCase, test func(*ecmpLab)) {
+		if testenv.SoakTakes(row) {
+			c.run(t, test)
+		}
+		row++
 	}
 	routers := []string{"frr", "bird"} // they alternate, so each event runs on both
 	for i, pool := range []string{"rs-drained", "rs-added", "unchanged"} {
 		for k, events := range [][]string{{"upgrade", "freeze", "kill"}, {"drain", "power", "add"}} {
-			ecmpCase{pool, routers[(i+k)%2], 3, ecmpAll}.run(t, func(l *ecmpLab) {
+			soak(ecmpCase{pool, routers[(i+k)%2], 3, ecmpAll}, func(l *ecmpLab) {
 				l.start("")
 				for _, event := range events {
 					conns := l.openSynced()
@@ -171,9 +175,9 @@ func TestECMPConnections(t *testing.T) {
 		}
 	}
 	for _, router := range routers {
-		ecmpCase{"stale", router, 3, []demo.Service{ecmpDR}}.run(t, (*ecmpLab).thawStale)
+		soak(ecmpCase{"stale", router, 3, []demo.Service{ecmpDR}}, (*ecmpLab).thawStale)
 	}
-	ecmpCase{"etcd", "bird", 3, ecmpAll}.run(t, func(l *ecmpLab) {
+	soak(ecmpCase{"etcd", "bird", 3, ecmpAll}, func(l *ecmpLab) {
 		l.start("")
 		l.migrateToEtcd()
 		conns := l.openSynced()

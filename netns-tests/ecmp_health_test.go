@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/internal/routerlab"
+	"quorate/internal/testenv"
 	"quorate/node/announce"
 	"quorate/sim/demo"
 )
@@ -16,7 +17,7 @@ import (
 func TestECMPHealth(t *testing.T) {
 	t.Parallel()
 	routers := []string{"bird"}
-	if ecmpSoak() {
+	if testenv.Soak() {
 		routers = append(routers, "frr")
 	}
 	for _, router := range routers {

@@ -1,9 +1,7 @@
 package netnstests
 
 import (
-	"bytes"
 	"fmt"
-	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -15,11 +13,11 @@ import (
 	"time"
 
 	"quorate/examples"
+	"quorate/internal/poll"
 	"quorate/internal/routerlab"
 	"quorate/internal/testenv"
 	"quorate/node/announce"
 	"quorate/sim/demo"
-	"quorate/sim/uml"
 )
 
 var (
@@ -28,9 +26,6 @@ var (
 	ecmpDR6 = demo.Service{VIP: netip.MustParseAddr("2001:db8::10"), Method: demo.DR}
 	ecmpAll = []demo.Service{ecmpDR, ecmpTUN, ecmpDR6}
 )
-
-// ecmpSoak reports whether the expensive combinations should run.
-func ecmpSoak() bool { return os.Getenv("QUORATE_SOAK") != "" }
 
 // ecmpLab is the lab of "clusterctl demo --ecmp". Its methods fail the test on an error.
 type ecmpLab struct {
@@ -51,8 +46,8 @@ type ecmpCase struct {
 // run calls test with a cluster that has no configuration yet.
 func (c ecmpCase) run(t *testing.T, test func(*ecmpLab)) {
 	t.Run(c.name+"-"+c.router, func(t *testing.T) {
-		if os.Getenv(guestEnv) == "" {
-			c.boot(t)
+		testenv.Need(t, map[string]string{"frr": "bgpd", "bird": "bird"}[c.router])
+		if !inGuest(t) {
 			return
 		}
 		l, logs := &ecmpLab{T: t, services: c.services, began: time.Now()}, t.TempDir()
@@ -66,26 +61,6 @@ func (c ecmpCase) run(t *testing.T, test func(*ecmpLab)) {
 		l.must(l.Form(t.Context()))
 		test(l)
 	})
-}
-
-// boot runs the subtest in a new guest, because those of the pool have too little memory.
-func (c ecmpCase) boot(t *testing.T) {
-	t.Parallel()
-	testenv.NeedUML(t)
-	testenv.Need(t, map[string]string{"frr": "bgpd", "bird": "bird"}[c.router])
-	occupy(t, foreignGuest, time.Minute) // not from the pool, so on any CPU
-	const limit = 10 * time.Minute
-	var out bytes.Buffer
-	code, err := uml.Run(t.Context(), uml.Job{
-		Argv: []string{testenv.GuestBinary(t), "-test.run=^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$",
-			"-test.v", "-test.timeout=" + limit.String()},
-		Env: []string{guestEnv + "=1", binEnv + "=" + os.Getenv(binEnv),
-			"QUORATE_SOAK=" + os.Getenv("QUORATE_SOAK")},
-		Timeout: limit + 10*time.Second, MemoryMB: 1536, Stdout: io.MultiWriter(&out, t.Output()),
-	})
-	if err != nil || code != 0 || !strings.Contains(out.String(), "--- PASS: "+t.Name()+" ") {
-		t.Errorf("exit status %d, error %v", code, err)
-	}
 }
 
 // close removes the lab. After a failure, it prints the status and the end of each log.
@@ -123,11 +98,7 @@ func (l *ecmpLab) note(format string, args ...any) {
 
 func (l *ecmpLab) until(what string, done func() bool) {
 	l.Helper()
-	for end := time.Now().Add(time.Minute); !done(); time.Sleep(300 * time.Millisecond) {
-		if time.Now().After(end) {
-			l.must(fmt.Errorf("waited a minute until %s", what))
-		}
-	}
+	l.must(poll.Until(l.Context(), time.Minute, what, poll.True(done)))
 }
 
 // ctl runs clusterctl on d2, which no test takes down.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"quorate/internal/testenv"
 	"quorate/sim/demo"
 )
 
@@ -14,7 +15,7 @@ func TestECMPShares(t *testing.T) {
 	t.Parallel()
 	const flows = 10_000
 	routers := map[int]string{2: "bird"}
-	if ecmpSoak() {
+	if testenv.Soak() {
 		routers[4], routers[8] = "bird", "frr"
 	}
 	for n, router := range routers {

@@ -15,53 +15,19 @@ import (
 	"quorate/node/host/notify"
 )
 
-// firstRelease is the release whose members trusted a certificate authority.
-const firstRelease = "506b534"
-
-// noFirstReleaseEnv says why its programs could not be built.
-const noFirstReleaseEnv = "QUORATE_TEST_NO_FIRST_RELEASE"
-
-// buildFirstRelease builds the programs for TestUpgradeFrom506b534, and returns additions to the
-// environment.
-func buildFirstRelease(dir string) (env []string) {
-	if !selected("TestUpgradeFrom506b534") {
-		return nil
-	}
-	for _, release := range []string{firstRelease, lastRelease} {
-		if _, err := os.Stat(filepath.Join(dir, release, "clusterd")); err == nil {
-			continue // built for another test
-		}
-		if err := buildRelease(filepath.Join(dir, release), release); err != nil {
-			env = append(env, noFirstReleaseEnv+"="+err.Error())
-		}
-	}
-	return env
-}
-
 // Three directors of 506b534 are upgraded by stopping and starting them. The first one waits among
 // two that still run 506b534 and accept a push. Then all are stopped, and started one by one.
-// At the end one of them is downgraded to the last release.
+// At the end one of them is downgraded to c5548a8c.
 func TestUpgradeFrom506b534(t *testing.T) {
 	t.Parallel()
-	if why := os.Getenv(noFirstReleaseEnv); why != "" {
-		t.Skip(why) // a source archive, or a shallow clone without a way to the rest
-	}
+	needReleases(t)
 	w := newWorld(t, "d1", "d2", "d3", "rs1")
 	directors := []string{"d1", "d2", "d3"}
-	bin := func(host, name string) string { return filepath.Join(w.dir, host, "bin", name) }
-	ctl := func(host string, args ...string) string {
-		t.Helper()
-		r := w.tryCtlOf(bin(host, "clusterctl"), host, args...)
-		if r.code != 0 {
-			t.Fatalf("clusterctl %v on %s: %v", args, host, r)
-		}
-		return r.out
-	}
 	start := func(host string) {
 		t.Helper()
-		w.start(host, bin(host, "clusterd"), "-n", "--state-dir", w.stateDir(host), "--run-dir", w.runDir(host))
+		w.startClusterd(host)
 		w.eventually(20*time.Second, host+" answers", func() string {
-			if r := w.tryCtlOf(bin(host, "clusterctl"), host, "history"); r.code != 0 {
+			if r := w.tryCtl(host, "history"); r.code != 0 {
 				return r.String()
 			}
 			return ""
@@ -83,9 +49,9 @@ func TestUpgradeFrom506b534(t *testing.T) {
 		w.install(h, filepath.Join(os.Getenv(binEnv), firstRelease))
 		as := []string{"--name", h, "--address", w.address(h), "--state-dir", w.stateDir(h)}
 		if h == "d1" {
-			ctl(h, append([]string{"init"}, as...)...)
+			w.ctl(h, append([]string{"init"}, as...)...)
 		} else {
-			ctl(h, append([]string{"join", strings.TrimSpace(ctl("d1", "token", "create"))}, as...)...)
+			w.ctl(h, append([]string{"join", strings.TrimSpace(w.ctl("d1", "token", "create"))}, as...)...)
 		}
 		start(h)
 	}
@@ -107,7 +73,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 	push := func(host string, generation int) {
 		t.Helper()
 		text += fmt.Sprintf("# %d\n", generation)
-		ctl(host, "push", w.write("next.conf", text), "-m", fmt.Sprint("change ", generation))
+		w.ctl(host, "push", w.write("next.conf", text), "-m", fmt.Sprint("change ", generation))
 	}
 	push("d1", 1)
 	w.owned(15*time.Second, "d1", vip, directors...)
@@ -118,7 +84,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 	pid := string(readFile(t, pidFile))
 	w.install("d1", os.Getenv(binEnv))
 	for _, arg := range []string{"--upgrade", "-n"} {
-		out, err := w.lab.Host("d1").Command(w.ctx, bin("d1", "clusterd"), arg, "--state-dir",
+		out, err := w.lab.Host("d1").Command(w.ctx, w.director("d1").Clusterd, arg, "--state-dir",
 			w.stateDir("d1"), "--run-dir", w.runDir("d1")).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "runs release 506b534") ||
 			!strings.Contains(string(out), "systemctl restart clusterd") {
@@ -135,7 +101,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 	start("d1")
 	statusSays("d1", "d2 still runs release 506b534", "the upgrade from release 506b534 is waiting for d2, d3")
 	w.owned(15*time.Second, "d1", vip, directors...)
-	if got := ctl("d1", "get", "--show-secrets"); !strings.Contains(got, text) {
+	if got := w.ctl("d1", "get", "--show-secrets"); !strings.Contains(got, text) {
 		t.Errorf("get on the only upgraded director prints\n%s", got)
 	}
 	push("d2", 2) // the old majority
@@ -170,13 +136,13 @@ func TestUpgradeFrom506b534(t *testing.T) {
 			}
 			return ""
 		})
-		history := ctl(h, "history")
+		history := w.ctl(h, "history")
 		for n := 1; n <= 3; n++ {
 			if !strings.Contains(history, fmt.Sprint("change ", n)) {
 				t.Errorf("history on %s lacks generation %d:\n%s", h, n, history)
 			}
 		}
-		if got := ctl(h, "get", "--show-secrets"); !strings.Contains(got, text) {
+		if got := w.ctl(h, "get", "--show-secrets"); !strings.Contains(got, text) {
 			t.Errorf("get on %s prints\n%s", h, got)
 		}
 	}
@@ -198,9 +164,9 @@ func TestUpgradeFrom506b534(t *testing.T) {
 		}
 	}
 
-	// The last release reads the converted directory, and the files that carry a version.
+	// c5548a8c reads the converted directory, and the files that carry a version.
 	w.end("d3", "clusterd", syscall.SIGTERM)
-	w.install("d3", filepath.Join(os.Getenv(binEnv), lastRelease))
+	w.install("d3", filepath.Join(os.Getenv(binEnv), secondRelease))
 	start("d3")
 	w.ready("d1", directors...)
 	w.runs(3, directors...)

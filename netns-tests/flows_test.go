@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/lab"
 	"quorate/internal/testenv"
-	"quorate/sim/held"
 )
 
 // kinds are the services of testdata/flows.conf.
@@ -35,7 +34,7 @@ type farm struct {
 type keptConn struct {
 	kind string
 	talk bool // a request now and then, else it is silent until it is asked
-	*held.Conn
+	*lab.Conn
 }
 
 func (f *farm) script(host, text string) {
@@ -97,16 +96,8 @@ func newFarm(t *testing.T) *farm {
 		f.plug(h.Name())
 	}
 	for _, rs := range []string{"rs1", "rs2"} {
-		for _, port := range []string{":80", ":83", ":84"} {
-			ln, err := f.lab.Host(rs).Listen("tcp", port)
-			if err != nil {
-				t.Fatal(err)
-			}
-			web := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				_, _ = io.WriteString(w, rs)
-			})}
-			go func() { _ = web.Serve(ln) }()
-			t.Cleanup(func() { _ = web.Close() })
+		for _, port := range []uint16{80, 83, 84} {
+			f.webOn(rs, port)
 		}
 	}
 	return f
@@ -121,12 +112,8 @@ func (f *farm) hold(ctx context.Context, each int) {
 			f.eventually(20*time.Second, "a connection to "+k.addr, func() string { // the kernel may not have all services yet
 				ctx, cancel := context.WithTimeout(f.ctx, 3*time.Second)
 				defer cancel()
-				conn, err := f.lab.Host("client").DialContext(ctx, "tcp", k.addr)
-				if err == nil {
-					c.Conn = held.New(conn)
-					err = c.Ask()
-				}
-				if err != nil {
+				var err error
+				if c.Conn, err = f.clientOf(netip.MustParseAddrPort(k.addr)).Open(ctx); err != nil {
 					return err.Error()
 				}
 				return ""
@@ -313,9 +300,8 @@ func (f *farm) play(s sharing, conf string, each int) {
 // both times, and directors say nothing to each other that is not TLS. In make soak some of what
 // they say gets lost, too.
 func TestConnectionsSurvive(t *testing.T) {
-	const soak = "QUORATE_SOAK"
 	conf := string(readFile(t, "testdata/flows.conf"))
-	if !inGuest(t, func() []string { return append(formed(t, conf, pair...), soak+"="+os.Getenv(soak)) }) {
+	if !inGuest(t, func() []string { return formed(t, conf, pair...) }) {
 		return
 	}
 	f := newFarm(t)
@@ -324,7 +310,7 @@ func TestConnectionsSurvive(t *testing.T) {
 	for _, s := range sharings[1:] {
 		f.play(s, conf, 3)
 	}
-	if os.Getenv(soak) == "" {
+	if !testenv.Soak() {
 		return
 	}
 	for _, f.loss = range []int{1, 10} {

@@ -1,12 +1,9 @@
 package netnstests
 
 import (
-	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/user"
 	"path/filepath"
 	"sync"
@@ -14,19 +11,21 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/lab"
 	"quorate/internal/testenv"
 	"quorate/sim/netns"
 	"quorate/sim/uml"
 )
 
 // binEnv carries the directory of the built programs into the namespaces and into guests.
-const binEnv = "QUORATE_TEST_BIN"
+const binEnv = lab.BinEnv
 
 // blocked is why this host allows no lab; set before the tests run, nil usually.
 var blocked error
 
-// lent are the guests of scenarios, which play one after another in them.
-var lent uml.Pool
+// lent are the guests, which run one test after another. The ECMP labs need this much memory; the host
+// provides only what is used.
+var lent = uml.Pool{MemoryMB: 1536}
 
 // Most tests are parallel, and start when the queue admits them (queue_test.go).
 func TestMain(m *testing.M) {
@@ -41,45 +40,21 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	if testing.Short() { // every test that needs a lab or a program skips
+	if testenv.SkipsSlow() { // every test that needs a lab or a program skips
 		return m.Run()
 	}
-	var env []string
-	if os.Getenv(binEnv) == "" { // outermost: build before the network is gone
-		dir, err := os.MkdirTemp("", "netns-tests-bin")
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
+	return lab.Main(buildPrograms, func(err error) int {
+		if blocked = err; blocked == nil {
+			if err := addUser(); err != nil {
+				fmt.Fprintln(os.Stderr, err)
+				return 1
+			}
 		}
-		defer func() { _ = os.RemoveAll(dir) }()
-		// Everybody may run them: guests and ordinary users do.
-		if err := os.Chmod(dir, 0o755); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		env = append(env, binEnv+"="+dir)
-		more, err := buildPrograms(dir)
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		env = append(env, more...)
-	}
-	inside, status, err := netns.Enter(context.Background(), netns.EnterOptions{Env: env})
-	var refused *netns.BlockedError
-	switch {
-	case errors.As(err, &refused):
-		blocked = err
-	case err != nil:
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	case !inside:
-		return status
-	}
-	if err := addUser(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
+		return runQueued(m)
+	})
+}
+
+func runQueued(m *testing.M) int {
 	defer lent.Close()
 	tests.setLimits(max(1, *maxLabs/4), *maxLabs)
 	go tests.run()
@@ -89,29 +64,13 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// buildPrograms builds the programs of this tree into dir, and beside them the releases that the
-// selected tests need. It returns additions to the environment.
-func buildPrograms(dir string) (env []string, err error) {
-	var releases sync.WaitGroup
-	releases.Go(func() {
-		if selected("TestUpgradeFromRelease") {
-			for _, release := range []string{olderRules, lastRelease} {
-				if err := buildRelease(filepath.Join(dir, release), release); err != nil {
-					env = append(env, noReleaseEnv+"="+err.Error())
-				}
-			}
-		}
-		env = append(env, buildFirstRelease(dir)...)
-	})
-	build := exec.Command("go", "build", "-ldflags=-w", "-o", dir+"/", "quorate/cmd/clusterd",
-		"quorate/cmd/clusterctl", "quorate/cmd/clusterlab", "quorate/cmd/clusterbgp")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	out, err := build.CombinedOutput()
-	releases.Wait()
-	if err != nil {
-		return nil, fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return env, nil
+// buildPrograms builds the programs of this tree into dir, and below it the releases that the selected tests
+// need.
+func buildPrograms(dir string) error {
+	var building sync.WaitGroup
+	defer building.Wait()
+	building.Go(func() { buildReleases(dir) })
+	return lab.Build(".", dir, "clusterd", "clusterctl", "clusterlab", "clusterbgp")
 }
 
 // clusterUser is whom cluster workers run as, where the tests are root.

@@ -2,7 +2,8 @@ package netnstests
 
 import (
 	"context"
-	"fmt"
+	"encoding/json"
+	"errors"
 	"strings"
 	"sync"
 	"testing"
@@ -37,18 +38,12 @@ func TestMigration(t *testing.T) {
 	client := w.lab.Host("client").Addr()
 	ctx, cancel := context.WithCancel(t.Context())
 	var asking sync.WaitGroup
-	var late []string // from when on, to find it in the logs, and how late
 	asked, lost := 0, 0
 	asking.Go(func() {
 		for ctx.Err() == nil {
-			began := time.Now()
 			_, err := w.askFor(3*time.Second, client, vip)
 			if asked++; err != nil {
 				lost++
-			}
-			if took := time.Since(began); took > 900*time.Millisecond {
-				late = append(late, fmt.Sprintf("%s +%v", began.UTC().Format("15:04:05.000"),
-					took.Round(time.Millisecond)))
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
@@ -88,11 +83,15 @@ func TestMigration(t *testing.T) {
 	w.steady(4*time.Second, "d1", vip, directors...)
 	cancel()
 	asking.Wait()
-	t.Logf("%d requests, %d lost, late: %v", asked, lost, late)
+	out, err := w.lab.Host("client").Command(w.ctx, "nstat", "-aszj", "TcpExtTCPSynRetrans").Output()
+	var counters struct{ Kernel map[string]int }
+	w.check(errors.Join(err, json.Unmarshal(out, &counters)))
+	late, counted := counters.Kernel["TcpExtTCPSynRetrans"]
+	t.Logf("%d requests, %d lost, %d SYNs repeated", asked, lost, late)
 	// keepalived takes the address away for milliseconds as it starts, and as it stops. A request
 	// whose first segment is lost then is answered after a second.
-	if lost > 0 || len(late) > 2 {
-		t.Errorf("%d of %d requests lost, late: %v", lost, asked, late)
+	if lost > 0 || !counted || late > 2 {
+		t.Errorf("%d of %d requests lost, %d SYNs repeated", lost, asked, late)
 	}
 	if n := takeovers() - before; n > 0 {
 		t.Errorf("another director became owner %d times", n)

@@ -79,10 +79,8 @@ var ownerFaults = []ownerFault{
 func TestOneOwner(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "keepalived")
-	if os.Getenv("QUORATE_SOAK") != "" {
-		*ownerRounds = 100
-	}
-	if *ownerRounds < 10 {
+	*ownerRounds = testenv.SoakSize(*ownerRounds, 100)
+	if *ownerRounds == 2 {
 		oneOwner(t, "", *ownerRounds, ownerFaults...)
 		return
 	}
@@ -118,10 +116,13 @@ type rivals struct {
 	hosts    []string
 	vip      netip.Addr
 	lan      *hosttest.Sampler
-	handover time.Duration   // a shorter overlap is part of a move
 	together []time.Duration // with two owners, of each round that had some
 	gaps     []time.Duration // longest time without an answer, of each round
 }
+
+// handoverLimit bounds the time in which two directors answer during a move without leases. A successor adds
+// the VIP before it announces it, so that no request is lost, and a stall between those steps lengthens that time.
+const handoverLimit = 50 * time.Millisecond
 
 // oneOwner strikes owners. block is what our file has besides.
 func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
@@ -129,13 +130,9 @@ func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
 	ours := &rivals{world: w, name: "ours", hosts: []string{"d1", "d2", "d3"}, vip: vip}
 	theirs := &rivals{world: w, name: "keepalived", hosts: []string{"k1", "k2"},
 		vip: netip.MustParseAddr("192.168.2.241")}
-	if block == "" {
-		// Without leases a successor adds the VIP before it announces it, so that no request is lost, and
-		// the old owner is silent only from the announcement on. TestFence in node/host checks that part.
-		ours.handover = 50 * time.Millisecond
-	}
+	leased := block != ""
 	interval := "0.2"
-	if rounds >= 10 {
+	if rounds > 2 {
 		interval = "1"
 	}
 	w.write("keepalived.conf", fmt.Sprintf(ownerConf, 52, theirs.priorities(), interval, theirs.vip))
@@ -152,13 +149,16 @@ func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
 	}
 	time.Sleep(time.Second)
 	for _, f := range faults {
-		for range rounds {
+		round := func() error {
 			was := []string{ours.owner(), theirs.owner()}
 			began := time.Now()
 			mend := []func(){f.strike(w, was[0]), f.strike(w, was[1])}
 			ours.next(began, was[0], f.stays)
 			theirs.next(began, was[1], f.alone)
 			time.Sleep(200 * time.Millisecond)
+			if !f.stays {
+				ours.fenced(was[0], began)
+			}
 			mended := time.Now()
 			for _, again := range mend {
 				again()
@@ -167,13 +167,20 @@ func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
 				g.owned(15*time.Second, "", g.vip, g.hosts...)
 			}
 			time.Sleep(500 * time.Millisecond) // all have heard the owner
-			ours.count(began, mended)
 			theirs.count(began, mended)
+			overlap, two := ours.count(began, mended)
+			switch {
+			case two && leased:
+				t.Errorf("%s: two owners for %v", f.what, overlap)
+			case overlap >= handoverLimit:
+				return fmt.Errorf("%s: the handover took %v", f.what, overlap)
+			}
+			return nil
+		}
+		for range rounds {
+			testenv.Measure(t, handoverLimit/2, round)
 		}
 		t.Logf("%s, %d times: %v; %v", f.what, rounds, ours, theirs)
-		if len(ours.together) > 0 {
-			t.Errorf("%s: two owners for %v", f.what, ours.together)
-		}
 		if len(theirs.together) == 0 && !f.alone {
 			t.Errorf("%s: keepalived had one owner all the time: this proves nothing", f.what)
 		}
@@ -235,9 +242,22 @@ func (g *rivals) next(since time.Time, old string, stays bool) {
 	})
 }
 
+// fenced checks by the order of frames that the old owner is silent since its successor's announcement.
+func (g *rivals) fenced(old string, since time.Time) {
+	g.Helper()
+	const inFlight = 2 // one ARP request and one ping
+	mac := [6]byte(g.lab.Host(old).MAC())
+	at, announced := g.lan.Replaced(mac, since)
+	if !announced {
+		g.Errorf("no successor of %s has announced the VIP", old)
+	} else if n := len(g.lan.Of(mac, at)); n > inFlight {
+		g.Errorf("%s answered %d times after its successor's announcement", old, n)
+	}
+}
+
 // count takes what the LAN said in a round: of two owners until its end, of none until all is
 // mended.
-func (g *rivals) count(since, mended time.Time) {
+func (g *rivals) count(since, mended time.Time) (both time.Duration, two bool) {
 	type series struct{ from, to time.Time }
 	const pause = 50 * time.Millisecond // ends one
 	all := map[[6]byte][]series{}
@@ -253,7 +273,6 @@ func (g *rivals) count(since, mended time.Time) {
 			gap, last = max(gap, a.At.Sub(last)), a.At
 		}
 	}
-	both, two := time.Duration(0), false
 	for one, list := range all {
 		for other, more := range all {
 			if slices.Compare(one[:], other[:]) >= 0 {
@@ -276,10 +295,11 @@ func (g *rivals) count(since, mended time.Time) {
 			}
 		}
 	}
-	if two && both >= g.handover {
+	if two {
 		g.together = append(g.together, both.Round(10*time.Microsecond))
 	}
 	g.gaps = append(g.gaps, gap.Round(time.Millisecond))
+	return both, two
 }
 
 // gap is the median time without an answer.

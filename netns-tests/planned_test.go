@@ -5,27 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"quorate/sim/held"
+	"quorate/internal/lab"
+	"quorate/internal/testenv"
 )
 
 // TestPlannedMoves moves a VIP between two directors with drain, undrain and failover, and finally
 // by stopping its owner, while clients keep opening connections. No connection may be lost. Each
 // one stays idle until the next move is complete, so the kernel reports it only once.
 func TestPlannedMoves(t *testing.T) {
-	if !inGuest(t, func() []string { return []string{"QUORATE_SOAK=" + os.Getenv("QUORATE_SOAK")} }) {
+	if !inGuest(t) {
 		return
 	}
-	moves := 8 // even, so that d2 is the owner before the last move
-	if os.Getenv("QUORATE_SOAK") != "" {
-		moves = 200
-	}
+	moves := 2 * testenv.SoakSize(4, 100) // even, so that d2 is the owner before the last move
 	f := sharingPair(t)
 	_ = f.stop() // the packet capture would fill the memory of the guest
 	load := startLoad(f, "192.168.2.240:80", "192.168.2.240:83")
@@ -129,11 +127,11 @@ func sharingPair(t *testing.T) *farm {
 type clientLoad struct {
 	f       *farm
 	stop    func()
-	busy    []*held.Conn // one per service, in use all the time
+	busy    lab.Conns // one per service, in use all the time
 	checked int
 
 	mu     sync.Mutex
-	idle   []*held.Conn
+	idle   lab.Conns
 	failed []error // of connections that could not be opened
 }
 
@@ -157,18 +155,8 @@ func startLoad(f *farm, services ...string) *clientLoad {
 	return l
 }
 
-func (l *clientLoad) open(addr string) (*held.Conn, error) {
-	ctx, cancel := context.WithTimeout(l.f.ctx, 10*time.Second)
-	defer cancel()
-	conn, err := l.f.lab.Host("client").DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	c := held.New(conn)
-	if err := c.Ask(); err != nil {
-		return nil, fmt.Errorf("first request: %w", errors.Join(err, c.Close()))
-	}
-	return c, nil
+func (l *clientLoad) open(addr string) (*lab.Conn, error) {
+	return l.f.clientOf(netip.MustParseAddrPort(addr)).Open(l.f.ctx)
 }
 
 func (l *clientLoad) openUntil(ctx context.Context, addr string) {
@@ -185,7 +173,7 @@ func (l *clientLoad) openUntil(ctx context.Context, addr string) {
 }
 
 // take returns the connections that were opened since the last call.
-func (l *clientLoad) take() (conns []*held.Conn) {
+func (l *clientLoad) take() (conns lab.Conns) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	conns, l.idle = l.idle, nil
@@ -194,7 +182,7 @@ func (l *clientLoad) take() (conns []*held.Conn) {
 
 // check sends a request on each connection and closes it. It fails the test if one is lost, or if a
 // client has failed to open one.
-func (l *clientLoad) check(move int, conns []*held.Conn) {
+func (l *clientLoad) check(move int, conns lab.Conns) {
 	l.f.Helper()
 	errs := make([]error, len(conns))
 	var wg sync.WaitGroup

@@ -33,7 +33,7 @@ func TestPrometheus(t *testing.T) {
 
 	p := w.prometheus("client", w.ctl("d2", "prometheus"))
 	p.scrapes("d1:1 d2:1 d3:1")
-	p.until(20*time.Second, "they agree on one owner", func() string {
+	p.eventually(20*time.Second, "they agree on one owner", func() string {
 		if n := len(p.query(`quorate_vrrp_owners == 1`)); n != 3 {
 			return fmt.Sprintf("%d directors see one", n)
 		}
@@ -46,7 +46,7 @@ func TestPrometheus(t *testing.T) {
 	// As behind a broken switch port: d1 hears the others, and its adverts do not arrive.
 	w.drops("iifname d1 ip protocol 112")
 	var alert map[string]string
-	p.until(30*time.Second, "the alert fires and names the owners", func() string {
+	p.eventually(30*time.Second, "the alert fires and names the owners", func() string {
 		alert = p.firing("QuorateTwoOwners")
 		if !strings.Contains(alert["description"], "d1 and d2 both answer") { // one is scraped before the other
 			return fmt.Sprintf("it says %q", alert["description"])
@@ -66,7 +66,7 @@ func TestPrometheus(t *testing.T) {
 	}
 	w.ctl("d3", append(strings.Fields(command[1]), "-m", "two owners", "--yes")...)
 	w.owned(5*time.Second, "d2", vip, directors...)
-	p.until(15*time.Second, "the alert is over", func() string {
+	p.eventually(15*time.Second, "the alert is over", func() string {
 		if a := p.firing("QuorateTwoOwners"); a != nil {
 			return a["description"]
 		}
@@ -77,7 +77,7 @@ func TestPrometheus(t *testing.T) {
 	}
 
 	// This was d2's first takeover.
-	p.until(15*time.Second, "increase() shows the first takeover", func() string {
+	p.eventually(15*time.Second, "increase() shows the first takeover", func() string {
 		for _, counter := range []string{`quorate_vrrp_transitions_total{to="master",instance="d2"}`,
 			`quorate_events_total{event="vrrp.master",instance="d2"}`} {
 			if len(p.query("increase("+counter+"[5m]) > 0")) == 0 {
@@ -126,7 +126,7 @@ func (w *world) prometheus(host, script string) *server {
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return w.lab.Host(host).DialContext(ctx, network, address)
 		}}}}
-	s.until(20*time.Second, "Prometheus answers", func() string {
+	s.eventually(20*time.Second, "Prometheus answers", func() string {
 		if _, err := s.get("query?query=1"); err != nil {
 			return err.Error()
 		}
@@ -138,7 +138,7 @@ func (w *world) prometheus(host, script string) *server {
 // scrapes waits until these directors are scraped, with what becomes of it.
 func (s *server) scrapes(want string) {
 	s.Helper()
-	s.until(20*time.Second, "Prometheus scrapes "+want, func() string {
+	s.eventually(20*time.Second, "Prometheus scrapes "+want, func() string {
 		var up []string
 		for _, v := range s.query(`up{job="quorate"}`) {
 			up = append(up, fmt.Sprint(v.Metric["instance"], ":", v.Value[1]))
@@ -148,18 +148,6 @@ func (s *server) scrapes(want string) {
 			return "it scrapes " + is
 		}
 		return ""
-	})
-}
-
-// until is eventually, without asking all the time.
-func (s *server) until(limit time.Duration, what string, ok func() string) {
-	s.Helper()
-	s.eventually(limit, what, func() string {
-		wrong := ok()
-		if wrong != "" {
-			time.Sleep(300 * time.Millisecond)
-		}
-		return wrong
 	})
 }
 

@@ -223,7 +223,7 @@ func TestPushesHurtNobody(t *testing.T) {
 		pushesHurtNobody(t, 0, 6)
 		return
 	}
-	for part := range 8 {
+	for part := range testenv.SoakSize(1, 8) {
 		t.Run(fmt.Sprintf("part%d", part), func(t *testing.T) {
 			t.Parallel()
 			pushesHurtNobody(t, part, 25)

@@ -16,51 +16,61 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"quorate/internal/lab"
+	"quorate/internal/testenv"
 )
 
 // Commits that directors may run when they are upgraded to this tree.
 const (
-	olderRules  = "47dc9c4"  // the last one with version 3 of the rules (agent/rules/version.go)
-	lastRelease = "c5548a8c" // it gives VIPs a lifetime
+	firstRelease  = "506b534"  // its members trust a certificate authority
+	olderRules    = "47dc9c4"  // the last one with version 3 of the rules (agent/rules/version.go)
+	secondRelease = "c5548a8c" // it gives VIPs a lifetime, and has no bgp block
+	thirdRelease  = "25d85773"
 )
 
-// noReleaseEnv says why its programs could not be built.
+// rollingFrom are those that can be upgraded while they serve.
+var rollingFrom = []string{olderRules, secondRelease, thirdRelease}
+
+// noReleaseEnv says why the programs of a release could not be built.
 const noReleaseEnv = "QUORATE_TEST_NO_RELEASE"
 
 // selected says whether a test would run.
 func selected(test string) bool {
-	pattern := flag.Lookup("test.run").Value.String()
+	pattern, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
 	ok, err := regexp.MatchString(pattern, test)
 	return ok || err != nil
 }
 
-// buildRelease builds clusterd and clusterctl of the release from the repository's history. A
-// shallow clone fetches the rest first, if it can.
-func buildRelease(dir, release string) error {
-	src := filepath.Join(dir, "src")
-	if err := os.MkdirAll(src, 0o755); err != nil {
-		return err
+// buildReleases builds the releases that the selected tests need, each into a subdirectory of dir.
+func buildReleases(dir string) {
+	var commits []string
+	if selected("TestUpgradeFrom506b534") {
+		commits = append(commits, firstRelease, secondRelease)
 	}
-	sh := exec.Command("sh", "-ec", `
-cd "$(git rev-parse --show-toplevel)"
-git cat-file -e "$1^{commit}" 2>/dev/null || GIT_TERMINAL_PROMPT=0 timeout 60 git fetch -q --unshallow 2>/dev/null || true
-git archive --format=tar -o "$2.tar" "$1"
-tar -xf "$2.tar" -C "$2"
-rm "$2.tar"
-cd "$2"
-go build -trimpath -ldflags=-w -o ../ ./cmd/clusterd ./cmd/clusterctl`, "sh", release, src)
-	sh.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := sh.CombinedOutput(); err != nil {
-		return fmt.Errorf("commit %s cannot be built from the history of this repository: %s (%w)", release,
-			strings.Join(strings.Fields(string(out)), " "), err)
+	if selected("TestUpgradeFromRelease") {
+		commits = append(commits, rollingFrom...)
 	}
-	return os.RemoveAll(src)
+	slices.Sort(commits)
+	for _, commit := range slices.Compact(commits) {
+		if err := lab.BuildRelease(commit, filepath.Join(dir, commit)); err != nil {
+			_ = os.Setenv(noReleaseEnv, err.Error())
+		}
+	}
+}
+
+// needReleases skips the test in a source archive, or in a shallow clone that cannot fetch the rest.
+func needReleases(t *testing.T) {
+	t.Helper()
+	if why := os.Getenv(noReleaseEnv); why != "" {
+		testenv.Missing(t, why)
+	}
 }
 
 // install puts the programs of a directory in the place of a host's, clusterctl first.
 func (w *world) install(host, from string) {
 	w.Helper()
-	to := filepath.Join(w.dir, host, "bin")
+	to := filepath.Join(w.dir, host, "installed")
 	err := os.MkdirAll(to, 0o755)
 	for _, name := range []string{"clusterctl", "clusterd"} {
 		// by another process: one that this starts meanwhile would have the file open for writing
@@ -76,52 +86,28 @@ func (w *world) install(host, from string) {
 	}
 }
 
-// A cluster of the last release is upgraded one director at a time while it serves. In between
+// A cluster of a release is upgraded one director at a time while it serves. In between
 // either version pushes, the old clusterctl works against new daemons, nobody begins what the old
 // version would not understand, and the VIP answers every ping from the same director.
 func TestUpgradeFromRelease(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{olderRules, lastRelease} {
+	for _, release := range rollingFrom {
 		t.Run(release, func(t *testing.T) { upgradeFrom(t, release) })
 	}
-	t.Run("join", lastReleaseJoins)
+	t.Run("join", secondReleaseJoins)
 }
 
 func upgradeFrom(t *testing.T, release string) {
 	t.Parallel()
-	if why := os.Getenv(noReleaseEnv); why != "" {
-		t.Skip(why) // a source archive, or a shallow clone without a way to the rest
-	}
+	needReleases(t)
 	w := newWorld(t, "d1", "d2", "d3", "rs1", "client")
 	directors := []string{"d1", "d2", "d3"}
-	bin := func(host, name string) string { return filepath.Join(w.dir, host, "bin", name) }
-	ctl := func(host string, args ...string) string { // the one that is installed there
-		t.Helper()
-		r := w.tryCtlOf(bin(host, "clusterctl"), host, args...)
-		if r.code != 0 {
-			t.Fatalf("clusterctl %v on %s: %v", args, host, r)
-		}
-		return r.out
-	}
 	for _, h := range directors {
 		w.install(h, filepath.Join(os.Getenv(binEnv), release))
-		as := []string{"--name", h, "--address", w.address(h), "--state-dir", w.stateDir(h)}
-		if h == "d1" {
-			ctl(h, append([]string{"init"}, as...)...)
-		} else {
-			ctl(h, append([]string{"join", strings.TrimSpace(ctl("d1", "token", "create"))}, as...)...)
-		}
-		if err := os.MkdirAll(w.runDir(h), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		w.start(h, bin(h, "clusterd"), "-n", "--state-dir", w.stateDir(h), "--run-dir", w.runDir(h))
-		w.eventually(20*time.Second, h+" answers", func() string {
-			return w.tryCtlOf(bin(h, "clusterctl"), h, "history").err
-		})
 	}
-	w.ready("d1", directors...)
+	w.formWith(lab.FormOptions{DefaultPolicy: true}, directors...)
 	conf := w.example("lvs-dr.conf")
-	ctl("d1", "push", conf)
+	w.ctl("d1", "push", conf)
 	w.owned(15*time.Second, "d1", vip, directors...)
 	w.runs(1, directors...)
 	start := time.Now()
@@ -132,7 +118,7 @@ func upgradeFrom(t *testing.T, release string) {
 		}
 		return strings.Contains(string(out), "valid_lft forever")
 	}
-	if release == lastRelease && permanent() {
+	if release == secondRelease && permanent() {
 		t.Error("the VIP has no lifetime before the upgrade")
 	}
 
@@ -155,11 +141,7 @@ func upgradeFrom(t *testing.T, release string) {
 	}
 	for _, h := range []string{"d3", "d2", "d1"} {
 		w.install(h, os.Getenv(binEnv))
-		out, err := w.lab.Host(h).Command(w.ctx, bin(h, "clusterd"), "--upgrade", "--run-dir",
-			w.runDir(h)).CombinedOutput()
-		if err != nil {
-			t.Fatalf("upgrade of %s: %v\n%s", h, err, out)
-		}
+		w.check(w.director(h).Upgrade(w.ctx))
 		w.ready("d1", directors...)
 		if release == olderRules && h != "d1" && understood() {
 			t.Errorf("with %s upgraded the directors go by new rules", h)
@@ -168,12 +150,14 @@ func upgradeFrom(t *testing.T, release string) {
 			push(oldCtl, h)
 		} else {
 			push(oldCtl, "d1")
-			push(bin(h, "clusterctl"), h)
+			push(w.director(h).Clusterctl, h)
+		}
+		if h != "d1" && release != thirdRelease {
 			routed := w.write("bgp.conf", text+"cluster {\n bgp {\n kernel_table 100\n announce VI_1\n }\n}\n")
 			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, routed), 7, "support the bgp block", "d1")
 		}
 		w.clientWorks(oldCtl, h, generation, text)
-		w.clientWorks(bin(h, "clusterctl"), "d1", generation, text)
+		w.clientWorks(w.director(h).Clusterctl, "d1", generation, text)
 	}
 	w.steady(4*time.Second, "d1", vip, directors...)
 	verify()
@@ -239,7 +223,7 @@ func (w *world) clientWorks(clusterctl, host string, generation int64, conf stri
 	w.eventually(10*time.Second, clusterctl+" status on "+host, func() string {
 		// The exit status is the verdict, which depends on whether this kernel has IPVS.
 		r := w.tryCtlOf(clusterctl, host, "status", "-o", "json")
-		var st clusterStatus
+		var st lab.Status
 		if err := json.Unmarshal([]byte(r.out), &st); err != nil || !st.Quorum || len(st.Nodes) != 3 ||
 			st.Generation != generation || len(st.VIPs) != 1 || st.VIPs[0].Owner != "d1" {
 			return r.String()

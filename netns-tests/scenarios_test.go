@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/netns-tests/scenarios"
 	"quorate/sim"
@@ -224,7 +225,7 @@ func TestGuestDies(t *testing.T) {
 	testenv.NeedUML(t)
 	sc, err := scenario.Parse("dies",
 		"world nodes=(d1,d2)\n----\n\nconf d1 d2\nvrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n @d1 priority 150\n @d2 priority 100\n"+
-			" virtual_ipaddress {\n 10.0.0.100\n }\n}\n----\n\nrun 30s\n----\n\nstop d1\n----\n\nrun 5s\n----\n")
+			" virtual_ipaddress {\n 10.0.0.100\n }\n}\n----\n\nrun 600s\n----\n\nstop d1\n----\n\nrun 5s\n----\n")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +235,7 @@ func TestGuestDies(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	bin := filepath.Dir(program(t, "clusterd"))
-	killed := make(chan time.Time, 1)
+	killed := make(chan struct{})
 	go func() {
 		said := func(d string) bool {
 			info, err := os.Stat(filepath.Join(dir, d+".log"))
@@ -243,22 +244,20 @@ func TestGuestDies(t *testing.T) {
 		for t.Context().Err() == nil && !(said("d1") && said("d2")) {
 			time.Sleep(100 * time.Millisecond)
 		}
-		killed <- time.Now()
+		close(killed)
 		killGuests(t, 1)
 	}()
 	player := real.Player{Dir: dir, BinDir: bin, Backend: "uml",
 		Agent: []string{filepath.Join(bin, "clusterlab")},
 		Slack: time.Second}
-	out := player.Play(t.Context(), sc)
+	var out real.Outcome
+	poll.Returns(t, "the scenario", func() { out = player.Play(t.Context(), sc) })
 	if text := fmt.Sprint(out.Err, out.Failed); !strings.Contains(text, "the guest of d") ||
 		out.Skipped != "" {
 		t.Errorf("%s %s", text, out.Skipped)
 	}
 	select {
-	case at := <-killed:
-		if took := time.Since(at); took > 25*time.Second { // it plays for 35 s
-			t.Errorf("told after %v", took)
-		}
+	case <-killed:
 	default:
 		t.Error("no guest was killed")
 	}

@@ -1,6 +1,7 @@
 package netnstests
 
 import (
+	"fmt"
 	"net"
 	"path/filepath"
 	"regexp"
@@ -26,6 +27,10 @@ func (w *world) standalone(host, conf string) {
 // 6.4.3, priority 0), not after three adverts.
 func TestStandalone(t *testing.T) {
 	t.Parallel()
+	testenv.Measure(t, 2*slack, func() error { return standaloneTakeovers(t) })
+}
+
+func standaloneTakeovers(t *testing.T) (late error) {
 	w := newWorld(t, "d1", "d2", "d3")
 	directors := []string{"d1", "d2", "d3"}
 	conf := w.example("lvs-dr.conf")
@@ -53,7 +58,7 @@ func TestStandalone(t *testing.T) {
 		return ""
 	})
 	if took := start[0].Sub(stop.at); took < 700*time.Millisecond || took > time.Second+slack {
-		t.Errorf("d3 announced itself %v after priority 0, want its skew time, 0.8 s", took)
+		late = fmt.Errorf("d3 announced itself %v after priority 0, want its skew time, 0.8 s", took)
 	}
 
 	if err := w.lab.Host("d3").Kill(termSignal); err != nil {
@@ -72,6 +77,7 @@ func TestStandalone(t *testing.T) {
 	if last := w.lastAdvert("d3"); last.priority != 0 {
 		t.Errorf("last advert of d3 has priority %d, want 0", last.priority)
 	}
+	return late
 }
 
 // withSyslog runs a program with the socket $0 as /dev/log. The rest of /dev stays as it is.

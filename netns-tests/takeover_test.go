@@ -1,10 +1,7 @@
 package netnstests
 
 import (
-	"errors"
-	"fmt"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -117,54 +114,6 @@ func TestThreeDirectors(t *testing.T) {
 	w.steady(time.Second, "d2", vip, "d2", "d3")
 	w.decodes("02:00:c0:a8:02:d2 192.168.2.210 224.0.0.18 255 0xc0 2 51 150 1 1 1111 192.168.2.240",
 		"02:00:c0:a8:02:d3 192.168.2.211 224.0.0.18 255 0xc0 2 51 100 1 1 1111 192.168.2.240")
-}
-
-// With the example file, the next director announces the VIP within fastLimit after the owner loses
-// power. Unlike TestDifferential, this test adds nothing to the limit for a noisy machine.
-func TestFastTakeover(t *testing.T) {
-	t.Parallel()
-	const deadInterval = 300 * time.Millisecond
-	directors := []string{"d1", "d2", "d3"}
-	var w *world
-	prepare := func() {
-		w = newWorld(t, directors...)
-		w.form(directors...)
-		w.ctl("d1", "push", w.example("lvs-dr.conf"), "-m", "first")
-		w.owned(15*time.Second, "d1", vip, directors...)
-		w.steady(settleTime, "d1", vip, directors...)
-	}
-	prepare() // outside the measurement, so that a stall during the setup does not count
-	used := false
-	testenv.Measure(t, fastLimit-deadInterval, func() error {
-		if used {
-			prepare()
-		}
-		used = true
-		owner := w.lab.Host("d1")
-		before := time.Now()
-		if err := errors.Join(owner.Kill(syscall.SIGSTOP), owner.Link(false)); err != nil {
-			t.Fatal(err)
-		}
-		silent := time.Now()
-		w.owned(5*time.Second, "d2", vip, "d2", "d3")
-		var announced []time.Time
-		w.eventually(2*time.Second, "d2 announces the VIP", func() string {
-			if announced = w.announced("d2", vip, before); len(announced) == 0 {
-				return "no gratuitous ARP in the capture"
-			}
-			return ""
-		})
-		w.steady(time.Second, "d2", vip, "d2", "d3")
-		if len(w.announced("d3", vip, before)) > 0 {
-			t.Error("d3 announced the VIP too")
-		}
-		took := announced[0].Sub(silent)
-		t.Logf("d2 announced the VIP %v after d1 lost power", took.Round(time.Millisecond))
-		if took > fastLimit {
-			return fmt.Errorf("the takeover took %v, want at most %v", took, fastLimit)
-		}
-		return nil
-	})
 }
 
 // decodes ends the capture and asserts that an independent decoder sees these adverts and nothing

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/sim/netns"
 )
@@ -162,9 +163,7 @@ const settleLimit = 2 * time.Minute
 // in the end.
 func (s *site) settled(want string, stays time.Duration, look func() string) (got string) {
 	began := time.Now()
-	for got = look(); got != want && time.Since(began) < settleLimit; got = look() {
-		time.Sleep(200 * time.Millisecond)
-	}
+	_ = poll.Until(s.ctx, settleLimit, want, poll.True(func() bool { got = look(); return got == want }))
 	s.Logf("after %v", time.Since(began).Round(100*time.Millisecond))
 	for end := time.Now().Add(stays); got == want && time.Now().Before(end); got = look() {
 		time.Sleep(200 * time.Millisecond)

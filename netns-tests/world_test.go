@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/lab"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/internal/testenv/oldkernel"
 	"quorate/sim/netns"
@@ -62,7 +64,7 @@ func newWorld(t testing.TB, hosts ...string) *world {
 // openWorld is newWorld for a test that limits the number of its labs itself.
 func openWorld(t testing.TB, o netns.Options, hosts ...string) *world {
 	t.Helper()
-	lab, err := netns.New(o)
+	network, err := netns.New(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,15 +80,15 @@ func openWorld(t testing.TB, o netns.Options, hosts ...string) *world {
 	if err := os.Chmod(dir, 0o755); err != nil { // for cluster workers, which are not root
 		t.Fatal(err)
 	}
-	w := &world{TB: t, lab: lab, dir: dir, ctx: t.Context()}
+	w := &world{TB: t, lab: network, dir: dir, ctx: t.Context()}
 	t.Cleanup(func() { w.close() })
 	for _, name := range hosts {
-		if _, err := lab.AddHost(name, addresses[name]+"/24"); err != nil {
+		if _, err := network.AddHost(name, addresses[name]+"/24"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	w.pcap = filepath.Join(dir, "lan.pcapng")
-	if w.stop, err = lab.CaptureFile(w.pcap); err != nil {
+	if w.stop, err = network.CaptureFile(w.pcap); err != nil {
 		t.Fatal(err)
 	}
 	return w
@@ -128,23 +130,17 @@ func (w *world) showLogs() {
 // start runs a program on a host; its output goes to NAME.log, appended.
 func (w *world) start(host, program string, args ...string) *netns.Cmd {
 	w.Helper()
-	log, err := os.OpenFile(filepath.Join(w.dir, host+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		w.Fatal(err)
-	}
-	defer func() { _ = log.Close() }() // the program has its own descriptor
-	if w.kernel != "" {
-		argv := w.kernel.Argv(program, args...)
-		program, args = argv[0], argv[1:]
-	}
-	cmd := w.lab.Host(host).Command(w.ctx, program, args...)
-	cmd.Dir = w.dir
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		w.Fatal(err)
-	}
-	go func() { _ = cmd.Wait() }()
+	cmd, err := w.machine(host).Daemon(w.ctx, append([]string{program}, args...))
+	w.check(err)
 	return cmd
+}
+
+func (w *world) machine(host string) lab.Namespace {
+	m := lab.Namespace{Host: w.lab.Host(host), Dir: w.dir, Log: filepath.Join(w.dir, host+".log")}
+	if w.kernel != "" {
+		m.Wrapper = w.kernel.Wrapper()
+	}
+	return m
 }
 
 // keepalived starts Debian's keepalived, VRRP only, as director host.
@@ -235,20 +231,14 @@ const patience = 4
 // machine that does nothing else.
 func (w *world) eventually(limit time.Duration, what string, ok func() string) {
 	w.Helper()
-	limit *= patience
-	for start := time.Now(); ; {
-		began := time.Now()
-		wrong := ok()
-		if wrong == "" {
-			return
-		}
-		took, waited := time.Since(began), time.Since(start)
-		if waited > limit {
-			w.Fatalf("%s: not within %v: %s", what, limit, wrong)
-		}
-		// A check that runs a program competes with what it waits for. Its share of the CPU starts at
-		// a half, and falls to a tenth during a long wait.
-		time.Sleep(max(10*time.Millisecond, took+min(8*took, waited/4, 500*time.Millisecond)))
+	w.check(poll.Until(context.Background(), limit*patience, what, poll.Empty(ok)))
+}
+
+// check ends the test at an error.
+func (w *world) check(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
 	}
 }
 

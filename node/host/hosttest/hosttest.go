@@ -1,6 +1,7 @@
 package hosttest
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -33,18 +35,11 @@ func AppendLine(path, line string) {
 }
 
 // Eventually waits until ok returns true, and fails the test with the text of what otherwise. limit
-// is what an idle machine needs, and is multiplied by four. To save CPU time, the polling interval grows
-// from 5 to 25 ms with the wait, and up to 75 ms if ok is slow.
+// is what an idle machine needs, and is multiplied by four.
 func Eventually(t *testing.T, limit time.Duration, ok func() bool, what func() string) {
 	t.Helper()
-	limit *= 4
-	began := time.Now()
-	for polled := began; !ok(); polled = time.Now() {
-		waited, cost := time.Since(began), time.Since(polled)
-		if waited > limit {
-			t.Fatalf("not within %v: %s", limit, what())
-		}
-		time.Sleep(max(5*time.Millisecond, min(waited/20, 25*time.Millisecond), min(3*cost, 75*time.Millisecond)))
+	if poll.Until(context.Background(), 4*limit, "", poll.True(ok)) != nil {
+		t.Fatalf("not within %v: %s", 4*limit, what())
 	}
 }
 

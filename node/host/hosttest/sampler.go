@@ -22,8 +22,9 @@ type Sampler struct {
 	c    *packet.Conn
 	self [6]byte
 
-	mu      sync.Mutex
-	answers []Answer
+	mu        sync.Mutex
+	answers   []Answer
+	takeovers []Answer
 }
 
 // Answer is one of a station.
@@ -72,12 +73,33 @@ func (s *Sampler) listen(vip netip.Addr) {
 		if err != nil {
 			return
 		}
-		if f := buf[:n]; n >= 42 && [6]byte(f) == s.self && answers(f, vip) {
+		if f := buf[:n]; n >= 42 && answers(f, vip) {
 			s.mu.Lock()
-			s.answers = append(s.answers, Answer{[6]byte(f[6:]), time.Now()})
+			switch a := (Answer{[6]byte(f[6:]), time.Now()}); [6]byte(f) {
+			case s.self:
+				s.answers = append(s.answers, a)
+			case allHosts:
+				s.takeovers = append(s.takeovers, a)
+			}
 			s.mu.Unlock()
 		}
 	}
+}
+
+// allHosts is the MAC address of the group 224.0.0.1.
+var allHosts = [6]byte{1, 0, 0x5e, 0, 0, 1}
+
+// Replaced returns when, since an instant, another station first sent the frame that fences the old owner of
+// an IPv4 address. That time is in wire order with those of the answers.
+func (s *Sampler) Replaced(old [6]byte, since time.Time) (at time.Time, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.takeovers {
+		if a.From != old && a.At.After(since) {
+			return a.At, true
+		}
+	}
+	return at, false
 }
 
 // Since returns the answers from an instant on, in order.
