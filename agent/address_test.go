@@ -13,6 +13,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node"
 )
@@ -31,7 +32,7 @@ func TestMemberAddress(t *testing.T) {
 			got != want {
 			t.Fatalf("%s: %+v, %v", m.name, got, err)
 		}
-		eventually(t, "everybody knows the address of "+m.name, func() error {
+		poll.Eventually(t, "everybody knows the address of "+m.name, func() error {
 			for _, o := range ms {
 				n, err := o.Node(t.Context())
 				if err != nil || !slices.ContainsFunc(n.Store.Members, func(x cluster.Member) bool {
@@ -85,7 +86,7 @@ func TestPortIsTaken(t *testing.T) {
 	}
 	d1 := startMember(t, nil, dir, nil)
 	for _, taken := range []bool{true, false} {
-		eventually(t, fmt.Sprintf("taken: %t", taken), func() error {
+		poll.Eventually(t, fmt.Sprintf("taken: %t", taken), func() error {
 			n, err := d1.Node(t.Context())
 			says := slices.ContainsFunc(n.Conditions, func(c node.Condition) bool {
 				return c.Kind == node.EventPortAddress && strings.Contains(c.Todo, "ss -ltnp")
@@ -115,7 +116,7 @@ func TestAddressIsGone(t *testing.T) {
 				strings.Contains(c.Todo, "clusterctl member address d1 IP")
 		})
 	}
-	eventually(t, "it says so", func() error {
+	poll.Eventually(t, "it says so", func() error {
 		if !says() {
 			return fmt.Errorf("not yet")
 		}
@@ -124,7 +125,7 @@ func TestAddressIsGone(t *testing.T) {
 	if got, err := d1.SetAddress(t.Context(), "d1", freeAddress(t)); err != nil || !got.Known {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	eventually(t, "all is well", func() error {
+	poll.Eventually(t, "all is well", func() error {
 		if says() {
 			return fmt.Errorf("not yet")
 		}

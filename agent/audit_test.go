@@ -20,6 +20,8 @@ import (
 	"quorate/agent/internal/auth"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host"
 	"quorate/node/host/statedir"
@@ -156,9 +158,7 @@ func asNobody(t *testing.T, gid int, f func()) {
 
 // TestSocketGroup: the control socket is root's, and the group's that root names, with its role.
 func TestSocketGroup(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, to be somebody else")
-	}
+	testenv.NeedRoot(t) // to become another user
 	t.Parallel()
 	run := ""
 	st, ms := testCluster(t, 1)
@@ -199,7 +199,7 @@ func TestSocketGroup(t *testing.T) {
 		host.ShareControl(run, "daemon")); err != nil { // as clusterd does
 		t.Fatal(err)
 	}
-	eventually(t, "the group gets in", func() error {
+	poll.Eventually(t, "the group gets in", func() error {
 		if got := ask("GET", "/api/v1/node"); got != "200 OK" {
 			return fmt.Errorf("%s", got)
 		}

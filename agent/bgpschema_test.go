@@ -5,6 +5,7 @@ import (
 
 	"quorate/agent/rules"
 	"quorate/api"
+	"quorate/internal/poll"
 )
 
 // A member that is down may run a release without BGP, so the first push with a bgp block waits for it.
@@ -23,7 +24,7 @@ func TestBGPNeedsEveryMember(t *testing.T) {
 	wantCode(t, push("down", "192.0.2.1", false), api.CodeConflict,
 		"the bgp block, but these members are down or too old: d3")
 	d3 := startMember(t, st, ms[2].dir, nil)
-	eventually(t, "d3 is back", func() error { return push("dry", "192.0.2.1", true) })
+	poll.Eventually(t, "d3 is back", func() error { return push("dry", "192.0.2.1", true) })
 	if raised() {
 		t.Error("a refused push or a dry run raised the schema version")
 	}

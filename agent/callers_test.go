@@ -9,6 +9,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/api/health"
+	"quorate/internal/poll"
 )
 
 // A removed member that is started again, or whoever has its key, shows in the log and in status,
@@ -24,7 +25,7 @@ func TestRemovedMemberCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	ms[1].stop()
-	eventually(t, "the list is saved", func() error {
+	poll.Eventually(t, "the list is saved", func() error {
 		if r, err := identity.LoadRoster(ms[0].dir); err != nil || len(r.Removed) != 1 {
 			return fmt.Errorf("%+v %w", r, err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -72,7 +73,7 @@ func TestVisitorsLoseTheirRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	for who, c := range map[string]string{"alice's former key": byUser, "a removed director": byMember} {
-		eventually(t, who+" is out", func() error {
+		poll.Eventually(t, who+" is out", func() error {
 			if a := visit(t, ms[1], c, "GET /generation?n=0", ""); !strings.HasPrefix(a, "HTTP/1.1 303") {
 				return fmt.Errorf("%.100s", a)
 			}
@@ -85,7 +86,7 @@ func TestVisitorsLoseTheirRights(t *testing.T) {
 	// who logs out on one director is out on all, and nobody else is
 	other := enter(t, ms[0].Client, ms[0])
 	visit(t, ms[1], byRoot, "POST /logout", "")
-	eventually(t, "the log-in has ended on d1", func() error {
+	poll.Eventually(t, "the log-in has ended on d1", func() error {
 		if a := visit(t, ms[0], byRoot, "GET /generation?n=0", ""); !strings.HasPrefix(a, "HTTP/1.1 303") {
 			return fmt.Errorf("%.100s", a)
 		}

@@ -19,6 +19,7 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/generations"
@@ -28,7 +29,7 @@ import (
 func awaitDrains(t *testing.T, m *member, names ...string) {
 	t.Helper()
 	gens := &generations.Dir{Path: local.GenerationsDir(m.dir)}
-	eventually(t, fmt.Sprintf("%s has the drains %v", m.name, names), func() error {
+	poll.Eventually(t, fmt.Sprintf("%s has the drains %v", m.name, names), func() error {
 		list, err := gens.VIPOrders()
 		if !slices.EqualFunc(list, names, func(o node.VIPOrder, name string) bool { return o.Drains() && o.Node == name }) {
 			return errors.Join(err, fmt.Errorf("it has %+v", list))
@@ -40,7 +41,7 @@ func awaitDrains(t *testing.T, m *member, names ...string) {
 // setDrain drains or undrains a director. Each change also makes the leader review all overrides.
 func setDrain(t *testing.T, m *member, name string, drained bool) {
 	t.Helper()
-	eventually(t, "change the drain of "+name, func() error {
+	poll.Eventually(t, "change the drain of "+name, func() error {
 		_, err := m.Move(t.Context(), api.MoveRequest{Node: name, Undo: !drained})
 		return err
 	})
@@ -76,7 +77,7 @@ func TestRestoreKeepsDrains(t *testing.T) {
 	t.Parallel()
 	d1 := restoreStored(t)
 	awaitDrains(t, d1, "d3")
-	eventually(t, "status shows the drain", func() error {
+	poll.Eventually(t, "status shows the drain", func() error {
 		const want = "d3: drained by root@d1 (reason: bad memory)"
 		st, err := health.Of(t.Context(), d1.Client)
 		if err == nil && !slices.ContainsFunc(st.Problems, func(p health.Problem) bool { return strings.HasPrefix(p.Text, want) }) {
@@ -88,7 +89,7 @@ func TestRestoreKeepsDrains(t *testing.T) {
 		t.Errorf("history: %+v, %v", gens, err)
 	}
 	awaitDrains(t, joinThrough(t, d1, "d3"), "d3")
-	eventually(t, "remove d3", func() error { _, err := d1.RemoveMember(t.Context(), "d3"); return err })
+	poll.Eventually(t, "remove d3", func() error { _, err := d1.RemoveMember(t.Context(), "d3"); return err })
 	awaitDrains(t, d1)
 }
 
@@ -99,14 +100,14 @@ func TestRecoverKeepsDrains(t *testing.T) {
 	t.Parallel()
 	ms := storedCluster(t, 2, nil)
 	d1 := ms[0]
-	eventually(t, "remove d2", func() error { _, err := d1.RemoveMember(t.Context(), "d2"); return err })
+	poll.Eventually(t, "remove d2", func() error { _, err := d1.RemoveMember(t.Context(), "d2"); return err })
 	ms[1].stop()
 	d2 := joinThrough(t, d1, "d2")
 	voters(t, d1, 2)
 	setDrain(t, d1, "d2", true)
 	awaitDrains(t, d1, "d2")
 	d2.stop()
-	eventually(t, "recover", func() error { _, err := d1.Recover(t.Context(), []string{"d2"}, true); return err })
+	poll.Eventually(t, "recover", func() error { _, err := d1.Recover(t.Context(), []string{"d2"}, true); return err })
 	setDrain(t, d1, "d1", true)
 	awaitDrains(t, d1, "d2", "d1")
 	setDrain(t, d1, "d2", false)
@@ -130,7 +131,7 @@ func TestDrainOfUnreachableDirector(t *testing.T) {
 		{api.MoveRequest{Node: "d3", Undo: true}, false},
 	} {
 		var answer api.MoveAnswer
-		eventually(t, tc.req.String(), func() (err error) {
+		poll.Eventually(t, tc.req.String(), func() (err error) {
 			answer, err = ms[0].Move(t.Context(), tc.req)
 			return err
 		})
@@ -163,7 +164,7 @@ func TestReplacementIsNotDrained(t *testing.T) {
 	if err != nil || len(list) != 1 || list[0].Node != "d2" {
 		t.Errorf("overrides: %+v, %v", list, err)
 	}
-	eventually(t, "the journal names no unknown author", func() error {
+	poll.Eventually(t, "the journal names no unknown author", func() error {
 		ev, err := d1.Events(t.Context(), time.Time{})
 		if err == nil && !slices.ContainsFunc(ev.Entries, func(e node.Entry) bool {
 			return e.Event == node.EventMemberRemoved && !strings.Contains(e.Detail, "unknown")

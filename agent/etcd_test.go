@@ -11,6 +11,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -23,7 +24,7 @@ func onEtcd(e *etcdtest.Cluster) *storage.EtcdAccess {
 func runs(t *testing.T, ms []*member, generation int64) {
 	t.Helper()
 	for _, m := range ms {
-		eventually(t, fmt.Sprintf("%s runs generation %d", m.name, generation),
+		poll.Eventually(t, fmt.Sprintf("%s runs generation %d", m.name, generation),
 			func() error { return m.running(t, generation) })
 	}
 }
@@ -44,9 +45,9 @@ func TestEtcd(t *testing.T) {
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{Members: 3, Auth: true, Prefix: "/quorate/"})
 	ms := storedCluster(t, 3, onEtcd(e))
-	eventually(t, "push", func() error { _, _, err := ms[1].push(t, request("a", "10.0.0.100")); return err })
+	poll.Eventually(t, "push", func() error { _, _, err := ms[1].push(t, request("a", "10.0.0.100")); return err })
 	runs(t, ms, 1)
-	eventually(t, "one leads", func() error {
+	poll.Eventually(t, "one leads", func() error {
 		s, err := health.Of(t.Context(), ms[2].Client)
 		if err != nil || !s.Quorum || s.Leader == "" || !strings.Contains(s.Etcd, e.Endpoints[0]) ||
 			len(s.Nodes) != 3 {
@@ -61,7 +62,7 @@ func TestEtcd(t *testing.T) {
 	if _, err := ms[2].RemoveMember(t.Context(), ms[2].name); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it knows that it was removed", func() error {
+	poll.Eventually(t, "it knows that it was removed", func() error {
 		n, err := ms[2].Node(t.Context())
 		if err != nil || n.Removed == nil {
 			return fmt.Errorf("%+v %w", n, err)
@@ -87,7 +88,7 @@ func TestEtcd(t *testing.T) {
 	ms[1].stop()
 	ms[1] = startMember(t, nil, ms[1].dir, nil)
 	runs(t, ms, 1)
-	eventually(t, "status names the missing etcd", func() error {
+	poll.Eventually(t, "status names the missing etcd", func() error {
 		s, err := health.Of(t.Context(), ms[1].Client)
 		if err == nil && (s.Quorum || s.Verdict == health.Healthy) {
 			t.Fatalf("status without the etcd: %+v", s)
@@ -100,7 +101,7 @@ func TestEtcd(t *testing.T) {
 	for i := range e.Endpoints {
 		e.Restart(i)
 	}
-	eventually(t, "push when the etcd is back", func() error {
+	poll.Eventually(t, "push when the etcd is back", func() error {
 		_, _, err := ms[1].push(t, request("b", "10.0.0.101"))
 		return err
 	})

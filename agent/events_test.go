@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/api"
+	"quorate/internal/poll"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -34,7 +35,7 @@ func TestEventsOfAll(t *testing.T) {
 	}
 	from := func(m *member, want string) {
 		t.Helper()
-		eventually(t, "events", func() error {
+		poll.Eventually(t, "events", func() error {
 			es, err := m.Events(t.Context(), start.Add(-time.Minute))
 			if err != nil {
 				return err

@@ -21,6 +21,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/internal/poll"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -388,7 +389,7 @@ func startMember(t *testing.T, st storage.Maker, dir string, tune func(*Config, 
 		tune(&cfg, m)
 	}
 	m.run(t, cfg)
-	eventually(t, m.name+" answers", func() error {
+	poll.Eventually(t, m.name+" answers", func() error {
 		n, err := m.Node(t.Context())
 		if ms, ok := st.(*memStorage); err == nil && n.StoreError != "" && !m.damaged &&
 			(!ok || ms.openErr == nil) {
@@ -413,22 +414,6 @@ func shortDir(t testing.TB) string {
 // waitLimit bounds a wait for something that must happen. It is far above the product's timers.
 const waitLimit = 90 * time.Second
 
-// eventually polls f until it succeeds.
-func eventually(t testing.TB, what string, f func() error) {
-	t.Helper()
-	end := time.Now().Add(waitLimit)
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v: %v", what, waitLimit, err)
-		}
-		time.Sleep(pause)
-	}
-}
-
 // testCluster makes a cluster of members d1, d2, … that share one memStorage.
 func testCluster(t *testing.T, n int) (*memStorage, []*member) {
 	t.Helper()
@@ -444,7 +429,7 @@ func testCluster(t *testing.T, n int) (*memStorage, []*member) {
 	}
 	ms = append(ms, startMember(t, st, dir, nil))
 	// After this write, the store changes only at the test's request.
-	eventually(t, "the leader creates the advert keys", func() error {
+	poll.Eventually(t, "the leader creates the advert keys", func() error {
 		return second((&memReplica{s: st}).Get(t.Context(), cluster.KeyAdvertKeys))
 	})
 	for i := 2; i <= n; i++ {

@@ -22,6 +22,8 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 	"quorate/node/host/generations"
 	"quorate/node/host/statedir"
 )
@@ -36,9 +38,7 @@ type fixture struct {
 
 func openFixture(t *testing.T, commit string) *fixture {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("waits for elections")
-	}
+	testenv.Slow(t)
 	// The member addresses are part of the archive, so only one test on this host can use it.
 	for end := time.Now().Add(5 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		lock, err := net.Listen("unix", "@quorate-state-fixture-"+commit)
@@ -88,14 +88,14 @@ func (f *fixture) start(name string) *member {
 			return map[string][]netip.Prefix{"eth0": {netip.MustParsePrefix("192.0.2.11/0")}}, nil
 		}}
 	m.run(f, cfg)
-	eventually(f, name+" answers", func() error { return second(m.Node(f.Context())) })
+	poll.Eventually(f, name+" answers", func() error { return second(m.Node(f.Context())) })
 	return m
 }
 
 // hasHistory checks that a director has the generations 1 to last as they were pushed.
 func (f *fixture) hasHistory(m *member, last int64) {
 	f.Helper()
-	eventually(f, m.name+" has the history", func() error {
+	poll.Eventually(f, m.name+" has the history", func() error {
 		list, err := m.Generations(f.Context())
 		if err == nil && int64(len(list)) < last {
 			err = fmt.Errorf("%d generations", len(list))
@@ -124,7 +124,7 @@ func (f *fixture) pushes(via *member, n int64, to ...*member) {
 		f.read("pushed/1/conf.d/web.conf")).Replace(f.read("pushed/1/keepalived.conf"))
 	r.IfRev = new(n - 1)
 	// A push with the same ID takes effect once, and the directors may still be connecting.
-	eventually(f, "push through "+via.name, func() error {
+	poll.Eventually(f, "push through "+via.name, func() error {
 		last, _, err := via.push(f.T, r)
 		if err == nil && last.Generation != n {
 			f.Fatalf("push through %s: %+v, want generation %d", via.name, last, n)
@@ -132,7 +132,7 @@ func (f *fixture) pushes(via *member, n int64, to ...*member) {
 		return err
 	})
 	for _, m := range to {
-		eventually(f, m.name+" saves the push", func() error {
+		poll.Eventually(f, m.name+" saves the push", func() error {
 			g, err := (&generations.Dir{Path: local.GenerationsDir(m.dir)}).Active()
 			if err == nil && (g.Number != n || !maps.Equal(g.Files, r.Files)) {
 				err = fmt.Errorf("generation %d is active", g.Number)
@@ -145,7 +145,7 @@ func (f *fixture) pushes(via *member, n int64, to ...*member) {
 // agree checks that the directors are the only members, all vote and have the same store.
 func (f *fixture) agree(ms ...*member) {
 	f.Helper()
-	eventually(f, "the directors agree", func() error {
+	poll.Eventually(f, "the directors agree", func() error {
 		var want []cluster.Member
 		revs := map[int64]bool{}
 		for _, m := range ms {
@@ -206,7 +206,7 @@ func TestStateFixtures(t *testing.T) {
 			saved := generations.Dir{Path: local.GenerationsDir(ms[2].dir)}
 			f.pushes(ms[2], 5, ms...)
 			if tc.rs {
-				eventually(t, "d3 has the real server override", func() error {
+				poll.Eventually(t, "d3 has the real server override", func() error {
 					list, err := saved.Orders()
 					if err == nil && (len(list) != 1 || list[0].Why != "new disk") {
 						err = fmt.Errorf("it has %+v", list)

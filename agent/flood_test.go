@@ -19,6 +19,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/api"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -90,7 +91,7 @@ func TestFlood(t *testing.T) {
 		t.Errorf("%d of %d requests of a member got through", through, tries)
 	}
 	var leader *member
-	eventually(t, "a leader", func() error {
+	poll.Eventually(t, "a leader", func() error {
 		for _, m := range ms {
 			if st, err := m.Node(t.Context()); err == nil && st.Store.Leader == st.Store.Self.ID &&
 				st.Store.HasQuorum {
@@ -103,7 +104,7 @@ func TestFlood(t *testing.T) {
 	leader.stop()
 	back := startMember(t, nil, leader.dir, nil)
 	voters(t, back, 3)
-	eventually(t, "a push", func() error {
+	poll.Eventually(t, "a push", func() error {
 		_, _, err := back.push(t, request("a", "10.0.0.100"))
 		return err
 	})
@@ -180,15 +181,15 @@ func TestBodiesOfAMember(t *testing.T) {
 		}
 		held = append(held, c)
 	}
-	eventually(t, "d2 has to wait", func() error {
+	poll.Eventually(t, "d2 has to wait", func() error {
 		if err := check(ms[1]); api.AsError(err) == nil || api.AsError(err).Code != api.CodeTimeout {
 			return fmt.Errorf("got %v", err)
 		}
 		return nil
 	})
-	eventually(t, "d3 is heard", func() error { return check(ms[2]) })
+	poll.Eventually(t, "d3 is heard", func() error { return check(ms[2]) })
 	for _, c := range held {
 		_ = c.Close()
 	}
-	eventually(t, "d2 is heard again", func() error { return check(ms[1]) })
+	poll.Eventually(t, "d2 is heard again", func() error { return check(ms[1]) })
 }

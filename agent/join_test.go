@@ -20,6 +20,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node/host/notify"
 	"quorate/node/host/statedir"
@@ -36,7 +37,7 @@ func joinOptions(t *testing.T, st storage.Maker, token, name string) enroll.Join
 func TestJoin(t *testing.T) {
 	t.Parallel()
 	st, ms := testCluster(t, 3)
-	eventually(t, "three nodes answer", func() error {
+	poll.Eventually(t, "three nodes answer", func() error {
 		s, err := health.Of(t.Context(), ms[2].Client)
 		if err != nil {
 			return err
@@ -185,7 +186,7 @@ func joinQuietly(t *testing.T) error {
 	if _, err := enroll.Join(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "d1 has called d2", func() error {
+	poll.Eventually(t, "d1 has called d2", func() error {
 		if !strings.Contains(text.String(), "the new member is not running yet") {
 			return errors.New(text.String())
 		}

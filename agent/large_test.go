@@ -15,6 +15,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -71,7 +72,7 @@ func TestLargeConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored := startMember(t, nil, dir, nil)
-	eventually(t, "the restored cluster has the files", func() error {
+	poll.Eventually(t, "the restored cluster has the files", func() error {
 		g, err := restored.Generation(t.Context(), 0)
 		if err == nil && (!maps.Equal(g.Files, r.Files) || g.Size() <= cluster.MaxFileBytes) {
 			err = fmt.Errorf("%d files with %d bytes", len(g.Files), g.Size())

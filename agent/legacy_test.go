@@ -31,6 +31,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -52,7 +53,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 func (f *fixture) upgraded(ms ...*member) {
 	f.Helper()
 	for _, m := range ms {
-		eventually(f, m.name+" completes the upgrade", func() error {
+		poll.Eventually(f, m.name+" completes the upgrade", func() error {
 			if _, err := os.Stat(filepath.Join(m.dir, firstRelease)); !errors.Is(err, fs.ErrNotExist) {
 				return errors.New("the old files are still there")
 			}
@@ -65,7 +66,7 @@ func (f *fixture) upgraded(ms ...*member) {
 // given. Each director updates its remedy by itself, once it has noticed the quorum.
 func (f *fixture) waitsFor(m *member, names, remedy string) {
 	f.Helper()
-	eventually(f, "status on "+m.name+" names "+names, func() error {
+	poll.Eventually(f, "status on "+m.name+" names "+names, func() error {
 		s, err := health.Of(f.Context(), m.Client)
 		if err != nil {
 			return err
@@ -223,7 +224,7 @@ func upgradeWithALostDirector(t *testing.T) {
 			f := openFixture(t, firstRelease)
 			ms := []*member{f.start("d1"), f.start("d2")}
 			f.waitsFor(ms[0], "d3", "")
-			eventually(t, "d1 and d2 have replaced their keys", func() error {
+			poll.Eventually(t, "d1 and d2 have replaced their keys", func() error {
 				return second(os.Stat(filepath.Join(ms[0].dir, firstRelease, "tokens-revoked")))
 			})
 			f.pushes(ms[0], 5, ms...)
@@ -260,7 +261,7 @@ func upgradeWithALostMajority(t *testing.T) {
 	}
 	f.upgraded(d1)
 	f.agree(d1)
-	eventually(t, "d1 no longer trusts the provisional keys", func() error {
+	poll.Eventually(t, "d1 no longer trusts the provisional keys", func() error {
 		me, err := d1.Me(t.Context())
 		if err == nil && len(me.Members) != 1 {
 			err = fmt.Errorf("it trusts %+v", me.Members)
@@ -289,7 +290,7 @@ func upgradeOfRemovedDirectors(t *testing.T) {
 	f := openFixture(t, firstRelease)
 	ms := []*member{f.start("d1"), f.start("d2"), f.start("d3")}
 	for _, m := range []*member{f.start("d4"), f.start("d5")} {
-		eventually(t, m.name+" learns of its removal", func() error {
+		poll.Eventually(t, m.name+" learns of its removal", func() error {
 			n, err := m.Node(t.Context())
 			if err == nil && (n.Removed == nil || n.Generation.Author != "clusterd") {
 				err = fmt.Errorf("%+v", n)

@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"quorate/agent/alert"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 )
 
 // The leader tells people of a problem. Without a majority there is none, and one of the directors
 // that see each other tells them of that.
 func TestMessagesWithoutQuorum(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for timers")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	var mu sync.Mutex
 	var got []alert.Message
@@ -51,7 +51,7 @@ func TestMessagesWithoutQuorum(t *testing.T) {
 		}
 		return list
 	}
-	eventually(t, "a message about the lost quorum", func() error {
+	poll.Eventually(t, "a message about the lost quorum", func() error {
 		if len(told()) == 0 {
 			return errors.New("none")
 		}
@@ -66,7 +66,7 @@ func TestMessagesWithoutQuorum(t *testing.T) {
 		t.Errorf("a test without a quorum: %+v %v", test, err)
 	}
 	st.set(func() { st.down = false })
-	eventually(t, "the end of it", func() error {
+	poll.Eventually(t, "the end of it", func() error {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, m := range got {

@@ -14,6 +14,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -32,7 +33,7 @@ func TestMigrate(t *testing.T) {
 	ms := storedCluster(t, 3, nil)
 	push := func(m *member, name, vip string) {
 		t.Helper()
-		eventually(t, "push "+name, func() error { _, _, err := m.push(t, request(name, vip)); return err })
+		poll.Eventually(t, "push "+name, func() error { _, _, err := m.push(t, request(name, vip)); return err })
 	}
 	push(ms[0], "a", "10.0.0.100")
 	push(ms[1], "b", "10.0.0.101")
@@ -67,7 +68,7 @@ func TestMigrate(t *testing.T) {
 		if err != nil || len(gens) != 3 || gens[2].Message != "a" && gens[2].Number != 1 {
 			t.Errorf("%s: history in the etcd: %+v, %v", m.name, gens, err)
 		}
-		eventually(t, m.name+" is on the etcd", func() error {
+		poll.Eventually(t, m.name+" is on the etcd", func() error {
 			n, err := m.Node(t.Context())
 			if err != nil || n.Store.Etcd == nil || !n.Store.HasQuorum || len(n.Store.Members) != 3 {
 				return fmt.Errorf("%+v %w", n, err)
@@ -119,7 +120,7 @@ func TestMigratedWhilePushing(t *testing.T) {
 			}
 		}
 	}()
-	eventually(t, "two pushes", func() error {
+	poll.Eventually(t, "two pushes", func() error {
 		if n, err := ms[0].Node(t.Context()); err != nil || n.Generation.Committed < 2 {
 			return fmt.Errorf("%+v %w", n, err)
 		}
@@ -136,7 +137,7 @@ func TestMigratedWhilePushing(t *testing.T) {
 		t.Fatalf("%d pushes were acknowledged, %d generations are there, %v", n, len(gens), err)
 	}
 	// The push that the migration interrupted may be rolled back at any moment.
-	eventually(t, "both run the newest generation", func() error {
+	poll.Eventually(t, "both run the newest generation", func() error {
 		gens, err := ms[0].Generations(t.Context())
 		if err != nil {
 			return err
@@ -152,7 +153,7 @@ func TestEtcdLost(t *testing.T) {
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{})
 	ms := storedCluster(t, 3, onEtcd(e))
-	eventually(t, "push", func() error { _, _, err := ms[1].push(t, request("a", "10.0.0.100")); return err })
+	poll.Eventually(t, "push", func() error { _, _, err := ms[1].push(t, request("a", "10.0.0.100")); return err })
 	runs(t, ms, 1)
 	lost := func(m *member) error {
 		return m.Call(t.Context(), http.MethodPost, "/api/v1/store", MigrateRequest{Lost: true},
@@ -164,13 +165,13 @@ func TestEtcdLost(t *testing.T) {
 	settled(t, ms...) // or d1 would refuse because another copy is newer
 	e.Kill(0)
 	for _, m := range ms[:2] { // the third believes two
-		eventually(t, m.name+" goes on without the etcd", func() error { return lost(m) })
+		poll.Eventually(t, m.name+" goes on without the etcd", func() error { return lost(m) })
 	}
-	eventually(t, "push", func() error { _, _, err := ms[0].push(t, request("b", "10.0.0.101")); return err })
+	poll.Eventually(t, "push", func() error { _, _, err := ms[0].push(t, request("b", "10.0.0.101")); return err })
 	runs(t, ms, 2)
 	voters(t, ms[2], 3)
 	ms[0].stop()
-	eventually(t, "push", func() error { _, _, err := ms[2].push(t, request("c", "10.0.0.102")); return err })
+	poll.Eventually(t, "push", func() error { _, _, err := ms[2].push(t, request("c", "10.0.0.102")); return err })
 }
 
 // TestEtcdRebuilt: when the etcd was set up anew beneath them, directors run what they ran, status
@@ -180,14 +181,14 @@ func TestEtcdRebuilt(t *testing.T) {
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{})
 	ms := storedCluster(t, 2, onEtcd(e))
-	eventually(t, "push", func() error { _, _, err := ms[1].push(t, request("a", "10.0.0.100")); return err })
+	poll.Eventually(t, "push", func() error { _, _, err := ms[1].push(t, request("a", "10.0.0.100")); return err })
 	runs(t, ms, 1)
 	settled(t, ms...) // or d1 would refuse because another copy is newer
 	e.Kill(0)
 	e.Forget(0)
 	e.Restart(0)
 	const way = "clusterctl migrate --to raft --etcd-lost"
-	eventually(t, "status says what to do", func() error {
+	poll.Eventually(t, "status says what to do", func() error {
 		s, err := health.Of(t.Context(), ms[0].Client)
 		if err != nil || s.Quorum || !slices.ContainsFunc(s.Problems, func(p health.Problem) bool {
 			return strings.Contains(p.Text, "a different etcd cluster than before") && strings.Contains(p.Todo, way)
@@ -208,7 +209,7 @@ func TestEtcdRebuilt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "back to the etcd", func() error { _, err := migrate(t, ms[1], onEtcd(e)); return err })
-	eventually(t, "push", func() error { _, _, err := ms[0].push(t, request("b", "10.0.0.101")); return err })
+	poll.Eventually(t, "back to the etcd", func() error { _, err := migrate(t, ms[1], onEtcd(e)); return err })
+	poll.Eventually(t, "push", func() error { _, _, err := ms[0].push(t, request("b", "10.0.0.101")); return err })
 	runs(t, ms, 2)
 }

@@ -8,6 +8,7 @@ import (
 
 	"quorate/agent/internal/local"
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/node"
 	"quorate/node/host/generations"
 	"quorate/node/host/supervisor"
@@ -40,7 +41,7 @@ func TestNeighbours(t *testing.T) {
 	}
 	at := func(m *member) netip.Addr { return netip.MustParseAddrPort(m.addr).Addr() }
 	d2 := node.Neighbour{Name: "d2", Host: at(ms[1]), Sources: []netip.Addr{source}, Generation: 7}
-	eventually(t, "d1 knows the others", func() error {
+	poll.Eventually(t, "d1 knows the others", func() error {
 		report()
 		return known(d2, node.Neighbour{Name: "d3", Host: at(ms[2])})
 	})
@@ -53,5 +54,5 @@ func TestNeighbours(t *testing.T) {
 			return m.Name == "d3"
 		})
 	})
-	eventually(t, "d3 is a stranger, and d2 is known although it is away", func() error { return known(d2) })
+	poll.Eventually(t, "d3 is a stranger, and d2 is known although it is away", func() error { return known(d2) })
 }

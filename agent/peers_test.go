@@ -13,6 +13,7 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/config"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node/host/generations"
 	"quorate/node/host/statedir"
@@ -73,7 +74,7 @@ func TestNewcomerWaitsForPush(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got string
-		eventually(t, fmt.Sprintf("%s has generation %d", m.name, n), func() error {
+		poll.Eventually(t, fmt.Sprintf("%s has generation %d", m.name, n), func() error {
 			gens := &generations.Dir{Path: local.GenerationsDir(m.dir), Self: self}
 			cfg, number, err := generations.LoadActive(gens, config.Options{ConfigID: m.name})()
 			if err != nil || number != n {

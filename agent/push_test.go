@@ -17,6 +17,7 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/generations"
@@ -204,7 +205,7 @@ func TestPushPastAnAbsentMember(t *testing.T) {
 		t.Errorf("steps\n%s", strings.Join(steps, "\n"))
 	}
 	back := startMember(t, st, ms[2].dir, nil)
-	eventually(t, "d3 runs generation 1", func() error {
+	poll.Eventually(t, "d3 runs generation 1", func() error {
 		n, err := back.Node(t.Context())
 		if err != nil || n.Generation.Saved != 1 || len(n.Workers) != 2 || !n.Workers[0].Runs(1) ||
 			!n.Workers[1].Runs(1) {
@@ -235,7 +236,7 @@ func TestPushThatDoesNotArrive(t *testing.T) {
 	wantCode(t, err, api.CodeRollout, "generation 2 was rolled back: d2: vrrp worker still applying it (waited 4s)")
 	// The message was dropped, not the order: it is repeated.
 	ms[1].vrrp.set(func() { ms[1].vrrp.deaf = false })
-	eventually(t, "d2 runs generation 3", func() error {
+	poll.Eventually(t, "d2 runs generation 3", func() error {
 		n, err := ms[1].Node(t.Context())
 		if err != nil || !n.Workers[0].Runs(3) || !n.Workers[1].Runs(3) {
 			return fmt.Errorf("%+v %w", n, err)
@@ -263,7 +264,7 @@ func TestStoreThatDoesNotOpen(t *testing.T) {
 	}
 	st.openErr = errors.New("write raft/wal: no space left on device")
 	m := startMember(t, st, dir, nil)
-	eventually(t, "d1 says why", func() error {
+	poll.Eventually(t, "d1 says why", func() error {
 		n, err := m.Node(t.Context())
 		if err != nil || !strings.Contains(n.StoreError, "no space left") || n.Generation.Saved != 4 ||
 			!n.Workers[0].Runs(4) {
@@ -287,7 +288,7 @@ func TestStoreThatDoesNotOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	st.set(func() { st.m.Apply(cluster.PushTxn(cluster.KV{}, old)) })
-	eventually(t, "the store is open", func() error {
+	poll.Eventually(t, "the store is open", func() error {
 		n, err := m.Node(t.Context())
 		if err != nil || n.StoreError != "" || n.Generation.Committed != 1 {
 			return fmt.Errorf("%+v %w", n, err)
@@ -338,7 +339,7 @@ func TestStoreThatFails(t *testing.T) {
 		before = st.opened
 		st.failed, st.openErr = "wal: input/output error", errors.New("still: input/output error")
 	})
-	eventually(t, "d1 says why", func() error {
+	poll.Eventually(t, "d1 says why", func() error {
 		n, err := ms[0].Node(t.Context())
 		if err != nil || !strings.Contains(n.StoreError, "still: input/output error") {
 			return fmt.Errorf("%+v %w", n, err)
@@ -346,7 +347,7 @@ func TestStoreThatFails(t *testing.T) {
 		return nil
 	})
 	st.set(func() { st.failed, st.openErr = "", nil })
-	eventually(t, "the store is open again", func() error {
+	poll.Eventually(t, "the store is open again", func() error {
 		n, err := ms[0].Node(t.Context())
 		if err != nil || n.StoreError != "" {
 			return fmt.Errorf("%+v %w", n, err)
@@ -366,7 +367,7 @@ func TestGenerationThatCannotBeSaved(t *testing.T) {
 	t.Parallel()
 	_, ms := testCluster(t, 1)
 	block := local.GenerationsDir(ms[0].dir)
-	eventually(t, "a file where the directory should be", func() error {
+	poll.Eventually(t, "a file where the directory should be", func() error {
 		return errors.Join(os.RemoveAll(block), os.WriteFile(block, nil, 0o600))
 	})
 	_, _, err := ms[0].push(t, request("a", "10.0.0.100"))
@@ -374,7 +375,7 @@ func TestGenerationThatCannotBeSaved(t *testing.T) {
 	if err := os.Remove(block); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "generation 1 saved", func() error {
+	poll.Eventually(t, "generation 1 saved", func() error {
 		n, err := ms[0].Node(t.Context())
 		if err != nil || n.Generation.Saved != 1 || n.Generation.Error != "" {
 			return fmt.Errorf("%+v %w", n, err)
@@ -390,7 +391,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	t.Parallel()
 	st, ms := testCluster(t, 2)
 	rev, probe, block := st.rev(), filepath.Join(ms[1].dir, ".probe"), local.GenerationsDir(ms[1].dir)
-	eventually(t, "nothing can be saved", func() error {
+	poll.Eventually(t, "nothing can be saved", func() error {
 		// A directory with content makes the probe fail like a full disk.
 		return errors.Join(os.MkdirAll(filepath.Join(probe, "x"), 0o700), os.RemoveAll(block),
 			os.WriteFile(block, nil, 0o600))
@@ -405,7 +406,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 				ms[1].vrrp.out <- p
 			}
 		})
-		eventually(t, "d2 is "+state, func() error {
+		poll.Eventually(t, "d2 is "+state, func() error {
 			n, err := ms[1].Node(t.Context())
 			if err != nil || len(n.Instances) != 1 || n.Instances[0].State != state {
 				return fmt.Errorf("%+v %w", n, err)
@@ -437,7 +438,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(probe), os.Remove(block)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "d2 has it", func() error {
+	poll.Eventually(t, "d2 has it", func() error {
 		n, err := ms[1].Node(t.Context())
 		if err != nil || n.Generation.Saved != 2 {
 			return fmt.Errorf("%+v %w", n, err)
@@ -489,7 +490,7 @@ func TestPushTakenBack(t *testing.T) {
 	if last, _, err := ms[1].push(t, r); err != nil || last.Generation != 5 {
 		t.Errorf("%+v %v", last, err)
 	}
-	eventually(t, "all run generation 6", func() error {
+	poll.Eventually(t, "all run generation 6", func() error {
 		for _, m := range ms {
 			if n, err := m.Node(t.Context()); err != nil || n.Generation.Saved != 6 || !n.Workers[0].Runs(6) {
 				return fmt.Errorf("%+v %w", n.Generation, err)

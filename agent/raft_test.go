@@ -16,6 +16,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node/host/generations"
 )
@@ -44,7 +45,7 @@ func TestRealStore(t *testing.T) {
 		StateDir: filepath.Join(base, "d2"),
 		Now:      time.Now,
 		Storage:  failInit{}, Timeout: waitLimit}
-	eventually(t, "d1 admits d2", func() error {
+	poll.Eventually(t, "d1 admits d2", func() error {
 		_, err := enroll.Join(t.Context(), o)
 		if e := api.AsError(err); e == nil || !strings.Contains(e.Message, "was admitted, but") {
 			return err
@@ -56,7 +57,7 @@ func TestRealStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	d2 := startMember(t, nil, o.StateDir, nil)
-	eventually(t, "push", func() error {
+	poll.Eventually(t, "push", func() error {
 		last, _, err := d2.push(t, request("a", "10.0.0.100"))
 		if err == nil && last.Generation != 1 {
 			t.Errorf("%+v", last)
@@ -83,7 +84,7 @@ func TestRealStore(t *testing.T) {
 	}
 	d1 = startMember(t, nil, d1.dir, nil)
 	d2 = startDamaged(t, d2.dir)
-	eventually(t, "d2 runs what it ran and says what is wrong", func() error {
+	poll.Eventually(t, "d2 runs what it ran and says what is wrong", func() error {
 		n, err := d2.Node(t.Context())
 		if err != nil || n.StoreError == "" || n.Generation.Saved != 1 || !n.Workers[0].Runs(1) {
 			return fmt.Errorf("%+v %w", n, err)

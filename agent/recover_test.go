@@ -14,6 +14,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/supervisor"
@@ -44,11 +45,11 @@ func TestRecover(t *testing.T) {
 		o := enroll.JoinOptions{Token: res.Token, Name: name, Address: freeAddress(t),
 			StateDir: filepath.Join(base, name),
 			Now:      time.Now, Timeout: waitLimit}
-		eventually(t, "d1 admits "+name, func() error { _, err := enroll.Join(t.Context(), o); return err })
+		poll.Eventually(t, "d1 admits "+name, func() error { _, err := enroll.Join(t.Context(), o); return err })
 		others = append(others, startMember(t, nil, o.StateDir, nil))
 	}
 	voters(t, d1, 3) // while they are learners d1 is a majority
-	eventually(t, "push", func() error { _, _, err := d1.push(t, request("a", "10.0.0.100")); return err })
+	poll.Eventually(t, "push", func() error { _, _, err := d1.push(t, request("a", "10.0.0.100")); return err })
 	runs(t, others, 1)
 	refused := func(why string, lost ...string) {
 		t.Helper()
@@ -70,7 +71,7 @@ func TestRecover(t *testing.T) {
 		for _, p := range parts(d1.vrrp, heard) {
 			d1.vrrp.out <- p
 		}
-		eventually(t, "d1 knows what its worker heard", func() error {
+		poll.Eventually(t, "d1 knows what its worker heard", func() error {
 			if n, err := d1.Node(t.Context()); err != nil || len(n.Heard) != 1 ||
 				!n.Heard[0].Last.Equal(last) {
 				return fmt.Errorf("%+v, %w", n, err)
@@ -108,7 +109,7 @@ func TestRecover(t *testing.T) {
 	}
 	// Both sides say what happened, and what to do.
 	for _, m := range []*member{d1, back} {
-		eventually(t, m.name+" says where d2 belongs", func() error {
+		poll.Eventually(t, m.name+" says where d2 belongs", func() error {
 			st, err := health.Of(t.Context(), m.Client)
 			if err != nil {
 				return err
@@ -160,7 +161,7 @@ func TestRecover(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range []*member{d1, back} {
-		eventually(t, "the name d2 is not advised any more", func() error {
+		poll.Eventually(t, "the name d2 is not advised any more", func() error {
 			st, err := health.Of(t.Context(), m.Client)
 			if err != nil || !slices.ContainsFunc(st.Problems, func(p health.Problem) bool {
 				return strings.Contains(p.Todo, "then on the old d2 at "+gone+": ") &&

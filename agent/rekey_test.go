@@ -14,6 +14,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 	"quorate/internal/pulse"
 	"quorate/internal/testenv"
 )
@@ -70,7 +71,7 @@ func testRekey(t *testing.T, ms []*member) {
 			t.Fatal(err)
 		}
 		on := ms[(i+1)%3]
-		eventually(t, "the old key is good on "+on.name,
+		poll.Eventually(t, "the old key is good on "+on.name,
 			func() error { return second(old.client(on).Node(t.Context())) })
 		open := old.idle(t, on)
 		stop := keepUnconfirmed(t, on, old.id.Self())
@@ -97,13 +98,13 @@ func testRekey(t *testing.T, ms []*member) {
 	if _, err := enroll.Join(t.Context(), joinOptions(t, nil, tok.Token, "d9")); api.AsError(err) == nil {
 		t.Error("a token that names the old keys is good still")
 	}
-	eventually(t, "push", func() error { _, _, err := ms[1].push(t, request("a", "10.0.0.100")); return err })
+	poll.Eventually(t, "push", func() error { _, _, err := ms[1].push(t, request("a", "10.0.0.100")); return err })
 	runs(t, ms, 1)
 	for i, m := range ms {
 		m.stop()
 		ms[i] = startMember(t, nil, m.dir, nil)
 	}
-	eventually(t, "push after a restart", func() error {
+	poll.Eventually(t, "push after a restart", func() error {
 		_, _, err := ms[2].push(t, request("b", "10.0.0.101"))
 		return err
 	})
@@ -122,7 +123,7 @@ func TestRekeyMissed(t *testing.T) {
 	}
 	ms[2].stop()
 	ms[1] = startMember(t, nil, ms[1].dir, nil) // d1 alone cannot learn of the key from others
-	eventually(t, "d1 has the new key of d2", func() error {
+	poll.Eventually(t, "d1 has the new key of d2", func() error {
 		now, err := ms[0].Node(t.Context())
 		if err != nil || !slices.Contains(now.Store.Members, identityOf(t, ms[1]).Self()) {
 			return fmt.Errorf("%+v %w", now, err)
@@ -140,7 +141,7 @@ func TestRekeyMissed(t *testing.T) {
 	}
 	ms[2] = startMember(t, nil, ms[2].dir, nil)
 	voters(t, ms[2], 3)
-	eventually(t, "push from d3", func() error {
+	poll.Eventually(t, "push from d3", func() error {
 		_, _, err := ms[2].push(t, request("a", "10.0.0.100"))
 		return err
 	})
@@ -176,7 +177,7 @@ func TestFormerKeyIsDeleted(t *testing.T) {
 	if res, err := d1.RekeyMember(t.Context(), "d1"); err != nil || !res.Known {
 		t.Fatalf("%+v, %v", res, err)
 	}
-	eventually(t, "it is gone", func() error {
+	poll.Eventually(t, "it is gone", func() error {
 		if id := identityOf(t, d1); len(id.Former) > 0 {
 			return fmt.Errorf("%d keys from before", len(id.Former))
 		}

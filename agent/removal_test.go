@@ -15,15 +15,15 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 	"quorate/node/host/generations"
 )
 
 // A removed director gives up what it runs and knows it after a restart. A lost quorum or a broken
 // store does nothing of the kind.
 func TestRemovedMemberGivesUp(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for timers")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	st, ms := testCluster(t, 3)
 	if _, _, err := ms[0].push(t, request("a", "10.0.0.100")); err != nil {
@@ -38,7 +38,7 @@ func TestRemovedMemberGivesUp(t *testing.T) {
 		return g
 	}
 	st.set(func() { st.down, st.failed = true, "disk full" })
-	eventually(t, "d3 closes its store", func() error {
+	poll.Eventually(t, "d3 closes its store", func() error {
 		n, err := ms[2].Node(t.Context())
 		if err == nil && !strings.Contains(n.StoreError, cluster.ErrFailed.Error()) {
 			err = api.Errorf(api.CodeInternal, "store error %q", n.StoreError)
@@ -49,13 +49,13 @@ func TestRemovedMemberGivesUp(t *testing.T) {
 	if g := runs(ms[2]); g.ID != "a" {
 		t.Fatalf("without quorum and store it runs %q", g.ID)
 	}
-	eventually(t, "the store is open again", func() error {
+	poll.Eventually(t, "the store is open again", func() error {
 		_, err := ms[0].RemoveMember(t.Context(), "d3")
 		return err
 	})
 	gone := ms[2]
 	for _, restarted := range []bool{false, true} {
-		eventually(t, "d3 runs nothing", func() error {
+		poll.Eventually(t, "d3 runs nothing", func() error {
 			n, err := gone.Node(t.Context())
 			if err != nil {
 				return err

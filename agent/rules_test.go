@@ -19,6 +19,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node"
 )
@@ -56,14 +57,14 @@ func TestOutlaw(t *testing.T) {
 		o := enroll.JoinOptions{Token: token, Name: name, Address: freeAddress(t),
 			StateDir: filepath.Join(base, name),
 			Now:      time.Now, Timeout: waitLimit}
-		eventually(t, name+" joins", func() error { _, err := enroll.Join(t.Context(), o); return err })
+		poll.Eventually(t, name+" joins", func() error { _, err := enroll.Join(t.Context(), o); return err })
 		return o.StateDir
 	}
 	d2 := startMember(t, nil, join("d2", res.Token), nil)
 	law := outlaw{open: make(chan storage.Store, 9)}
 	d3 := startMember(t, law, join("d3", res.Token), nil)
 	st := <-law.open
-	eventually(t, "a push on d3", func() error {
+	poll.Eventually(t, "a push on d3", func() error {
 		_, _, err := d3.push(t, request("a", "10.0.0.100"))
 		return err
 	})
@@ -99,7 +100,7 @@ func TestOutlaw(t *testing.T) {
 	if err := short(func(ctx context.Context) error { return st.AddMember(ctx, back) }); err == nil {
 		t.Error("d5 is a member without a token")
 	}
-	eventually(t, "the leader says so", func() error {
+	poll.Eventually(t, "the leader says so", func() error {
 		s, err := health.Of(t.Context(), d1.Client)
 		if err == nil && !strings.Contains(fmt.Sprint(s.Problems), "rejecting messages from d3") {
 			return fmt.Errorf("%+v", s.Problems)
@@ -153,7 +154,7 @@ func TestRepair(t *testing.T) {
 			ops = append(ops, cluster.Op{Key: cluster.GenerationKey(n), Value: []byte("garbage")})
 		}
 		st.set(func() { st.m.Apply(cluster.Txn{Then: ops}) })
-		eventually(t, "d1 says how to repair it", func() error {
+		poll.Eventually(t, "d1 says how to repair it", func() error {
 			s, err := health.Of(t.Context(), ms[0].Client)
 			if err == nil && !strings.Contains(fmt.Sprint(s.Problems), "clusterctl push") {
 				return fmt.Errorf("%+v", s.Problems)
@@ -192,9 +193,7 @@ func TestRepair(t *testing.T) {
 // committed by the rules that all of them know, and not while one is silent. A host whose program
 // knows less does not join from then on.
 func TestRulesBegin(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for timers")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	for _, was := range [][]byte{nil, []byte("1")} {
 		t.Run("version="+string(was), func(t *testing.T) {
@@ -217,7 +216,7 @@ func rulesBegin(t *testing.T, was []byte) {
 		t.Error("the rules count before d2 has said that it can judge by them")
 	}
 	startMember(t, st, ms[1].dir, nil)
-	eventually(t, "the rules count", func() error {
+	poll.Eventually(t, "the rules count", func() error {
 		if !begun() {
 			return errors.New("not yet")
 		}

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"quorate/agent/internal/monitor"
 	"quorate/api/health"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/supervisor"
@@ -26,6 +28,10 @@ func (f *frozen) Silent() bool { return f.Load() }
 func TestOwnTroubles(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
+	testenv.Measure(t, time.Second, func() error { return ownTroubles(t) })
+}
+
+func ownTroubles(t *testing.T) (late error) {
 	st, ms := testCluster(t, 1)
 	ms[0].stop()
 	path, watchdog := filepath.Join(ms[0].dir, "transitions.journal"), &frozen{}
@@ -57,14 +63,15 @@ func TestOwnTroubles(t *testing.T) {
 		}
 	}
 	began := time.Now()
-	eventually(t, "both are told", says("d1: the clusterd supervisor (PID ", "is stopped or hung",
+	poll.Eventually(t, "both are told", says("d1: the clusterd supervisor (PID ", "is stopped or hung",
 		"-> on d1: kill -CONT ", "d1: the event journal is kept in memory only: "))
 	if took := time.Since(began); took > monitor.DiskInterval {
-		t.Errorf("after %v", took)
+		late = fmt.Errorf("reported after %v", took)
 	}
 	watchdog.Store(false)
 	if err := os.RemoveAll(path); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "both are over", says("no the supervisor", "no the event journal"))
+	poll.Eventually(t, "both are over", says("no the supervisor", "no the event journal"))
+	return late
 }

@@ -29,6 +29,7 @@ import (
 	"quorate/cluster/etcdstore/etcdtest"
 	"quorate/cluster/flows"
 	"quorate/cluster/holder"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node"
 )
@@ -303,7 +304,7 @@ func TestStoredEtcd(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer joined.Close()
-			eventually(t, "a member with only the current secret loads the state", func() error {
+			poll.Eventually(t, "a member with only the current secret loads the state", func() error {
 				_, err := joined.Get(t.Context(), cluster.KeyActive)
 				return err
 			})

@@ -17,6 +17,7 @@ import (
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/testenv"
 )
 
 // stuckStorage is one whose store takes for ever to open.
@@ -33,9 +34,7 @@ func (s stuckStorage) Open(c storage.Config) (storage.Store, error) {
 // Whoever is no member learns nothing of this director or its cluster, whatever is asked for and
 // whatever state the director is in.
 func TestStrangersLearnNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for timers")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	routes := []string{"GET /", "PUT /api/v1/none", "GET /api/v1/join", "GET /healthz"}
 	for _, q := range (&Server{}).routes() {

@@ -8,6 +8,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/poll"
 	"quorate/node/host/supervisor"
 )
 
@@ -20,7 +21,7 @@ func TestStreams(t *testing.T) {
 		by.checker.set(func() { m = by.checker.state[from+" "+topic] })
 		return m
 	}
-	eventually(t, "the workers know the members", func() error {
+	poll.Eventually(t, "the workers know the members", func() error {
 		for _, m := range ms {
 			if got := heard(m, m.name, ""); got.Kind != supervisor.KindMembers ||
 				!slices.Equal(got.Members, []string{"d1", "d2", "d3"}) {
@@ -35,7 +36,7 @@ func TestStreams(t *testing.T) {
 				Topic: "checks/0", Data: []byte(m.name + what)}
 		}
 	}
-	eventually(t, "everybody hears the others", func() error {
+	poll.Eventually(t, "everybody hears the others", func() error {
 		publish(" 1")
 		for _, m := range ms {
 			for _, o := range ms {
@@ -54,7 +55,7 @@ func TestStreams(t *testing.T) {
 			return m.Name == "d3"
 		})
 	})
-	eventually(t, "the others go on", func() error {
+	poll.Eventually(t, "the others go on", func() error {
 		publish(" 2")
 		if got := string(heard(ms[0], "d2", "checks/0").Data); got != "d2 2" {
 			return fmt.Errorf("%q", got)

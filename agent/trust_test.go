@@ -26,6 +26,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
 	"quorate/cluster/stream"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -128,9 +129,7 @@ func realCluster(t *testing.T, n int) []*member { return storedCluster(t, n, nil
 // storedCluster makes directors d1 to dN with real stores, on an etcd if there is one.
 func storedCluster(t *testing.T, n int, etcd *storage.EtcdAccess) []*member {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("waits for elections")
-	}
+	testenv.Slow(t)
 	base := t.TempDir()
 	res, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: freeAddress(t),
 		StateDir: filepath.Join(base, "d1"),
@@ -152,7 +151,7 @@ func storedCluster(t *testing.T, n int, etcd *storage.EtcdAccess) []*member {
 // only the keys in the current member list.
 func settled(t *testing.T, ms ...*member) {
 	t.Helper()
-	eventually(t, "the members are in sync", func() error {
+	poll.Eventually(t, "the members are in sync", func() error {
 		var first cluster.Status
 		for i, m := range ms {
 			st := m.server.nodeStatus().Store
@@ -171,7 +170,7 @@ func settled(t *testing.T, ms ...*member) {
 // losesQuorum waits until a member has noticed that it has no quorum.
 func losesQuorum(t *testing.T, m *member) {
 	t.Helper()
-	eventually(t, m.name+" has no quorum", func() error {
+	poll.Eventually(t, m.name+" has no quorum", func() error {
 		n, err := m.Node(t.Context())
 		if err == nil && n.Store.HasQuorum {
 			err = fmt.Errorf("%+v", n.Store)
@@ -193,7 +192,7 @@ func joinReal(t *testing.T, token, name string) *member {
 
 func voters(t *testing.T, of *member, n int) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%s has a quorum among %d voters", of.name, n), func() error {
+	poll.Eventually(t, fmt.Sprintf("%s has a quorum among %d voters", of.name, n), func() error {
 		st, err := of.Node(t.Context())
 		if err != nil {
 			return err
@@ -242,7 +241,7 @@ func TestStolenKeys(t *testing.T) {
 	// What d3 holds open ends with its membership.
 	d3.stop()
 	https, raft := removed.idle(t, d1), net.Conn(nil)
-	eventually(t, "d3's key opens a raft connection while it is a member", func() error {
+	poll.Eventually(t, "d3's key opens a raft connection while it is a member", func() error {
 		var a map[string]any
 		if raft, a = removed.hello(t, d1, removed.id.Self()); a["ok"] != true {
 			return fmt.Errorf("%v", a)
@@ -406,7 +405,7 @@ func TestJoinerFindsNewMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	d4 := joinReal(t, tok.Token, "d4")
-	eventually(t, "d4 votes", func() error {
+	poll.Eventually(t, "d4 votes", func() error {
 		st, err := d4.Node(t.Context())
 		if err != nil {
 			return err
@@ -418,13 +417,13 @@ func TestJoinerFindsNewMembers(t *testing.T) {
 		}
 		return fmt.Errorf("%+v", st.Store)
 	})
-	eventually(t, "d4 has caught up, so that d1 may go", func() error {
+	poll.Eventually(t, "d4 has caught up, so that d1 may go", func() error {
 		_, err := ms[1].RemoveMember(t.Context(), "d1")
 		return err
 	})
 	ms[0].stop()
 	d2 := ms[1]
-	eventually(t, "d4 leads", func() error {
+	poll.Eventually(t, "d4 leads", func() error {
 		st, err := d4.Node(t.Context())
 		if err != nil || st.Store.Leader == st.Store.Self.ID {
 			return err
@@ -441,7 +440,7 @@ func TestJoinerFindsNewMembers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the saved list is the cluster's", func() error {
+	poll.Eventually(t, "the saved list is the cluster's", func() error {
 		r, err := identity.LoadRoster(late.StateDir)
 		if err != nil || len(r.Members) != 3 || len(r.Removed) != 1 {
 			return fmt.Errorf("%+v %w", r, err)

@@ -23,6 +23,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node/host/judge"
 	"quorate/node/host/statedir"
@@ -270,7 +271,7 @@ func TestPolicyRefusesPush(t *testing.T) {
 	r.Files[r.Main] = "vrrp_script chk {\n script \"/usr/bin/curl http://192.0.2.1/\"\n}\n" + r.Files[r.Main]
 	r.DryRun = true
 	var e *api.Error
-	eventually(t, "the policy counts", func() error {
+	poll.Eventually(t, "the policy counts", func() error {
 		_, _, err := ms[0].push(t, r)
 		if e = api.AsError(err); err == nil {
 			return errors.New("not yet")

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/poll"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -33,7 +34,7 @@ func TestWitnesses(t *testing.T) {
 	asked := uint64(0)
 	answers := func(of string, want ...node.PeerReply) {
 		t.Helper()
-		eventually(t, "answers", func() error {
+		poll.Eventually(t, "answers", func() error {
 			asked++
 			ms[0].vrrp.set(func() { ms[0].vrrp.testimony = nil })
 			ms[0].vrrp.out <- supervisor.Message{Kind: supervisor.KindWitness, Worker: "vrrp",

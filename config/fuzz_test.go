@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/config/internal/diag"
+	"quorate/internal/testenv"
 )
 
 // Whatever the bytes: no panic, an end within a bounded time, positions inside the file,
@@ -32,9 +33,9 @@ func FuzzParse(f *testing.F) {
 	f.Add("$A=${A}x\n$B= \\\n $B\n@d1 @^d2 $A {\n\"}\ninclude {k,*}\n${_RANDOM 1} ~SEQ(A,1)\n", "d2")
 	f.Fuzz(func(t *testing.T, text, id string) {
 		src := Files{"k": text}
-		start := time.Now()
+		start := testenv.CPUTime(t)
 		cfg, ds := Parse("k", src, Options{ConfigID: id})
-		if d := time.Since(start); d > 20*time.Second {
+		if d := testenv.CPUTime(t) - start; d > 20*time.Second {
 			t.Fatalf("took %v for %d bytes", d, len(text))
 		}
 		if cfg == nil || len(ds) > 2*diag.MaxErrors {

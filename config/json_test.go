@@ -138,7 +138,7 @@ func TestJSONKeepsConditions(t *testing.T) {
 
 // The schema knows every keyword of the table, allows a good value and refuses what is not one.
 func TestSchemaKnowsEveryKeyword(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	validator := compileSchema(t)
 	rows, refused, ranges := 0, 0, 0
 	for _, p := range theSchema().Blocks {

@@ -43,7 +43,7 @@ var memoPieces = []string{
 // TestMemo edits files at random: a reading that goes on from the one before must say the same,
 // line by line, as one that does not, and give the same tree.
 func TestMemo(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	hits, clean := 0, 0
 	for _, seed := range seeds(40) {
 		rng := rand.New(rand.NewPCG(seed, 1))

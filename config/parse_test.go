@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -56,7 +55,7 @@ func many(n int, line string) string {
 
 // A hostile file is refused at once.
 func TestBounded(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	laughs := "$A=x\n"
 	for c := 'B'; c <= 'Z'; c++ {
 		laughs += fmt.Sprintf("$%c=${%c}${%c}\n", c, c-1, c-1)
@@ -111,9 +110,9 @@ func TestBounded(t *testing.T) {
 		{"nothing", "", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			start := cpuTime(t)
+			start := testenv.CPUTime(t)
 			_, ds := Parse("k", Files{"k": tc.text}, Options{ConfigID: "x"})
-			if d := cpuTime(t) - start; d > 5*time.Second {
+			if d := testenv.CPUTime(t) - start; d > 5*time.Second {
 				t.Errorf("took %v of a CPU", d)
 			} else {
 				t.Logf("%v, %d findings", d, len(ds))
@@ -216,11 +215,11 @@ func TestLinear(t *testing.T) {
 		src := Files{"k": manyServices(n)}
 		best = time.Hour
 		allocs = testing.AllocsPerRun(4, func() {
-			start := cpuTime(t)
+			start := testenv.CPUTime(t)
 			if ds := Lint("k", src, Options{ConfigID: "d1"}); ds.HasErrors() {
 				t.Fatal(ds[0])
 			}
-			best = min(best, cpuTime(t)-start)
+			best = min(best, testenv.CPUTime(t)-start)
 		})
 		return allocs, best
 	}
@@ -229,16 +228,6 @@ func TestLinear(t *testing.T) {
 	if b > 4.5*a || tb > 12*ta {
 		t.Errorf("2,000 services: %.0f allocations, %v; 8,000: %.0f, %v", a, ta, b, tb)
 	}
-}
-
-// cpuTime is what this process has used: a busy machine makes nothing slower by it.
-func cpuTime(t *testing.T) time.Duration {
-	t.Helper()
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 // TestNamespaceName: a path could lead root into the network of any process.

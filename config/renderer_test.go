@@ -13,7 +13,7 @@ import (
 // TestRenderer edits a file at random: who has read the one before must say the same of the next
 // one as who has not, for every director.
 func TestRenderer(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	nodes := []string{"d1", "d2"}
 	clean := 0
 	for _, seed := range seeds(12) {

@@ -118,7 +118,7 @@ func TestTiming(t *testing.T) {
 
 // The scanner of Options.Outline must agree with the parser however a block is laid out.
 func TestTimingInAnyLayout(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	pieces := []string{"lb_kind DR", "lvs_method NAT", "lb_algo rr lb_kind DR", "sorry_server 10.1.0.7 80",
 		"real_server 10.1.0.9 80 {\n}", "real_server 10.1.0.9 80 {\nlb_kind DR\n}", "real_server 10.2.0.9 80 { weight 1 }",
 		"real_server 10.1.0.8 80\n{\nTCP_CHECK {\n}\nlvs_method NAT\n}", "real_server 10.1.0.6 80 { lb_kind TUN }",

@@ -17,9 +17,7 @@ import (
 
 // TestRelease makes a release, installs it, and compares it with a build from a copy of the sources.
 func TestRelease(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds releases and boots hosts")
-	}
+	testenv.Slow(t)
 	testenv.Need(t, "git")
 	root, err := filepath.Abs("..")
 	if err != nil {

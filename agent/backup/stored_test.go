@@ -18,7 +18,7 @@ import (
 // Each context that release c5548a8c wrote has the directors of its backup, and the private key of
 // the user that the backup lists.
 func TestStoredContexts(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	t.Parallel()
 	const storedDir, storedPassphrase = "../testdata/stored/c5548a8c", "correct horse battery staple"
 	file, err := os.ReadFile(filepath.Join(storedDir, "backup.age"))

@@ -17,6 +17,7 @@ import (
 	"quorate/cluster/etcdstore"
 	"quorate/cluster/etcdstore/etcdtest"
 	"quorate/cluster/flows"
+	"quorate/internal/testenv"
 )
 
 // etcdLogs opens the stores of three directors in an etcd, and their logs.
@@ -154,9 +155,7 @@ func wait(t testing.TB, l Log, want int) {
 
 // TestEtcd: who comes late has the same table as the others.
 func TestEtcd(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs an etcd")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	stores, logs := etcdLogs(t, etcdtest.Start(t, etcdtest.Config{}))
 	join(t, logs...)
@@ -187,9 +186,7 @@ func TestEtcd(t *testing.T) {
 
 // TestPlace: where the store has moved, the connections are too.
 func TestPlace(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs an etcd")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	stores, logs := etcdLogs(t, etcdtest.Start(t, etcdtest.Config{}))
 	join(t, logs...)

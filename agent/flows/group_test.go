@@ -23,6 +23,8 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/flows"
 	"quorate/cluster/raftstore"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 	"quorate/ipvs/connsync"
 )
 
@@ -60,9 +62,7 @@ func (l *lab) Status() cluster.Status {
 }
 
 func newLab(t testing.TB, directors ...string) *lab {
-	if testing.Short() {
-		t.Skip("waits for elections")
-	}
+	testenv.Slow(t)
 	dir := t.TempDir()
 	self := cluster.Member{ID: 1, Name: "store", Address: "store"}
 	if err := raftstore.Bootstrap(dir, self, nil); err != nil {
@@ -162,22 +162,6 @@ func (l *lab) stop(name string) {
 	}
 }
 
-func (l *lab) eventually(what string, f func() error) {
-	l.Helper()
-	start := time.Now()
-	for {
-		err := f()
-		if err == nil {
-			l.Logf("%s after %v", what, time.Since(start).Round(time.Millisecond))
-			return
-		}
-		if time.Since(start) > 90*time.Second {
-			l.Fatalf("%s: %v", what, err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
-
 // tell has a director tell of n connections. from is their first client.
 func (l *lab) tell(name string, from, n int) {
 	l.mu.Lock()
@@ -204,7 +188,7 @@ func entries(from, n int) (b []byte) {
 // whole waits until all directors work together, have n connections, and have said so.
 func (l *lab) whole(n int) {
 	l.Helper()
-	l.eventually(fmt.Sprintf("all have %d connections", n), func() error {
+	poll.Eventually(l, fmt.Sprintf("all have %d connections", n), func() error {
 		var fm flows.Formation
 		kv, _ := cluster.LocalKey(l, flows.KeyGroup)
 		_ = json.Unmarshal(kv.Value, &fm) // not yet written: nobody has said it

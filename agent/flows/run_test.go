@@ -11,6 +11,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/flows"
+	"quorate/internal/poll"
 	"quorate/ipvs/connsync"
 	"quorate/node/host/supervisor"
 )
@@ -87,7 +88,7 @@ func TestSharing(t *testing.T) {
 		t.Fatal(err)
 	}
 	kernels["d1"].Hear(supervisor.Flows{Heard: &flows.Heard{Entries: e, Count: 1}, Seq: 7})
-	l.eventually("the other kernel has the connection", func() error {
+	poll.Eventually(l, "the other kernel has the connection", func() error {
 		for name, k := range kernels {
 			k.mu.Lock()
 			conns, took, caught := k.conns, k.took, k.caught
@@ -99,7 +100,7 @@ func TestSharing(t *testing.T) {
 		}
 		return nil
 	})
-	l.eventually("the status shows it", func() error {
+	poll.Eventually(l, "the status shows it", func() error {
 		st := kernels["d2"].Status()
 		if len(st.VIPs) != 2 || st.VIPs[1].Owner != "d1" || st.VIPs[1].Conns != 1 || st.Injected != st.Rev ||
 			!st.Joined {
@@ -120,16 +121,16 @@ func TestSharing(t *testing.T) {
 		}
 	}
 	d2.Ask(3)
-	l.eventually("VRRP hears that the kernel has all", answered(3, false))
+	poll.Eventually(l, "VRRP hears that the kernel has all", answered(3, false))
 	d2.Hear(supervisor.Flows{Off: "it has been turned off"})
-	l.eventually("it is off", func() error {
+	poll.Eventually(l, "it is off", func() error {
 		if st := d2.Status(); st.Off != "it has been turned off" {
 			return fmt.Errorf("%+v", st)
 		}
 		return nil
 	})
 	d2.Ask(4)
-	l.eventually("VRRP hears that there is nothing to wait for", answered(4, true))
+	poll.Eventually(l, "VRRP hears that there is nothing to wait for", answered(4, true))
 }
 
 // lateLog has this director in the group just before View looks, and never tells of a change.

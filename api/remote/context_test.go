@@ -14,7 +14,7 @@ import (
 
 // The key of a sealed context is nowhere in its file, and comes back with the passphrase only.
 func TestSealedContext(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Heavy(t)
 	t.Parallel()
 	key, pem, err := NewUserKey()
 	if err != nil {

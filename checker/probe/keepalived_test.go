@@ -120,14 +120,14 @@ func (s *oddSite) config(both bool) string {
 }
 
 // ours runs every check as the checker worker does: alone, and in a batch if it fits one.
-func (s *oddSite) ours() []checker.Result {
+func (s *oddSite) ours() (results []checker.Result, wrong []error) {
 	cfg, found := config.Parse("k", config.Files{"k": s.config(false)}, config.Options{})
 	if found = append(found, probe.JudgeSSL(cfg.SSL)...); found.HasErrors() {
 		s.Fatal(found.Text(nil))
 	}
 	run, end := host.Prober(cfg.Global, nil)
 	defer end()
-	results := make([]checker.Result, len(s.servers))
+	results = make([]checker.Result, len(s.servers))
 	var wg sync.WaitGroup
 	inBatch := make([]*checker.Result, len(s.servers))
 	slots := make(chan struct{}, 16)
@@ -150,10 +150,10 @@ func (s *oddSite) ours() []checker.Result {
 	wg.Wait()
 	for i, b := range inBatch {
 		if b != nil && b.OK != results[i].OK {
-			s.Errorf("%s: alone %+v, in a batch %+v", s.servers[i].name, results[i], *b)
+			wrong = append(wrong, fmt.Errorf("%s: alone %+v, in a batch %+v", s.servers[i].name, results[i], *b))
 		}
 	}
-	return results
+	return results, wrong
 }
 
 // checkKeepalived reads keepalived's verdicts from the IPVS table, and compares them with the expected ones.
@@ -217,19 +217,33 @@ func (s *oddSite) write(name, text string) string {
 	return path
 }
 
-func (s *oddSite) checkOurs() {
-	for i, r := range s.ours() {
+// split separates the few servers whose verdict depends on timing. The load of the many others would
+// distort it.
+func (s *oddSite) split() (untimed, timed oddSite) {
+	untimed, timed = *s, *s
+	untimed.servers = slices.DeleteFunc(slices.Clone(s.servers), oddServer.timed)
+	timed.servers = slices.DeleteFunc(slices.Clone(s.servers), func(o oddServer) bool { return !o.timed() })
+	return untimed, timed
+}
+
+// timedMargin is the time between the timeout and the server's reply in the tightest case.
+const timedMargin = time.Second
+
+func (s *oddSite) checkOurs() error {
+	results, wrong := s.ours()
+	for i, r := range results {
 		o := s.servers[i]
 		reason, excepted := exceptions[o.name]
 		switch {
 		case r.OK != o.want.ours():
-			s.Errorf("%s: up is %v for quorate: %s", o.name, r.OK, r.Detail)
+			wrong = append(wrong, fmt.Errorf("%s: up is %v for quorate: %s", o.name, r.OK, r.Detail))
 		case excepted != (o.want == onlyKeepalivedUp):
-			s.Errorf("%s: the list of exceptions disagrees with the expected verdicts", o.name)
+			wrong = append(wrong, fmt.Errorf("%s: the list of exceptions disagrees with the expected verdicts", o.name))
 		case !strings.Contains(r.Detail, reason):
-			s.Errorf("%s: the reason %q lacks %q", o.name, r.Detail, reason)
+			wrong = append(wrong, fmt.Errorf("%s: the reason %q lacks %q", o.name, r.Detail, reason))
 		}
 	}
+	return errors.Join(wrong...)
 }
 
 // guest is large enough for all servers.
@@ -242,7 +256,11 @@ func TestOddServers(t *testing.T) {
 	if os.Geteuid() != 0 && !testenv.InUML(t, guest) {
 		return
 	}
-	startOddServers(t).checkOurs()
+	untimed, timed := startOddServers(t).split()
+	if err := untimed.checkOurs(); err != nil {
+		t.Error(err)
+	}
+	testenv.Measure(t, timedMargin, timed.checkOurs)
 }
 
 // TestLikeKeepalived checks keepalived's verdicts for the same servers and configuration. keepalived runs
@@ -254,23 +272,16 @@ func TestLikeKeepalived(t *testing.T) {
 		return
 	}
 	s := startOddServers(t)
-	// The load of the many checks would distort the few whose verdict depends on timing. In
-	// particular, keepalived never times out a DNS check if it reads a stray datagram after the deadline.
-	untimed, timed := *s, *s
-	untimed.servers, timed.servers = nil, nil
+	// keepalived never times out a DNS check if load makes it read a stray datagram after the deadline.
+	untimed, timed := s.split()
 	count := map[verdicts]int{}
 	for _, o := range s.servers {
-		if count[o.want]++; !o.timed() {
-			untimed.servers = append(untimed.servers, o)
-		} else {
-			timed.servers = append(timed.servers, o)
-		}
+		count[o.want]++
 	}
 	if err := untimed.checkKeepalived(150 * time.Second); err != nil {
 		t.Error(err)
 	}
-	// The tightest case leaves a second between its timeout and the server's reply.
-	testenv.Measure(t, time.Second, func() error { return timed.checkKeepalived(time.Minute) })
+	testenv.Measure(t, timedMargin, func() error { return timed.checkKeepalived(time.Minute) })
 	if count[onlyKeepalivedUp] != len(exceptions) {
 		t.Errorf("%d exceptions, but %d servers for them", len(exceptions), count[onlyKeepalivedUp])
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -169,6 +168,7 @@ func TestDatagram(t *testing.T) {
 
 // TestPing shows a PING_CHECK over both families, and silence.
 func TestPing(t *testing.T) {
+	testenv.NeedRoot(t)
 	for at, want := range map[string]string{"127.0.0.1": "answered", "::1": "answered",
 		"240.0.0.1": "network is unreachable"} {
 		timeout := "0.2"
@@ -176,9 +176,6 @@ func TestPing(t *testing.T) {
 			timeout = "30"
 		}
 		r := run(t, netip.AddrPortFrom(netip.MustParseAddr(at), 80), "PING_CHECK {\nconnect_timeout "+timeout+"\n}")
-		if !r.OK && strings.Contains(r.Detail, "forbidden") && os.Geteuid() != 0 {
-			testenv.Missing(t, "an ordinary user may not send echo requests here")
-		}
 		if r.Detail != want && !(at == "240.0.0.1" && !r.OK) || r.OK != (want == "answered") {
 			t.Errorf("%s: got %v %s, want %s", at, r.OK, r.Detail, want)
 		}

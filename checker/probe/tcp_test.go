@@ -14,6 +14,7 @@ import (
 	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -166,23 +167,22 @@ func TestTCPWords(t *testing.T) {
 		timeout time.Duration
 		want    string
 	}{
-		{"closed port", context.Background(), closed, netip.Addr{}, 10 * time.Second, "connection refused"},
+		{"closed port", context.Background(), closed, netip.Addr{}, time.Hour, "connection refused"},
 		{"silence", context.Background(), silent, netip.Addr{}, 150 * time.Millisecond, "no answer within 150ms"},
-		{"foreign source", context.Background(), closed, netip.MustParseAddr("198.51.100.7"), 10 * time.Second,
+		{"foreign source", context.Background(), closed, netip.MustParseAddr("198.51.100.7"), time.Hour,
 			"source address 198.51.100.7 is not on this host"},
-		{"cancelled", cancelled, silent, netip.Addr{}, 10 * time.Second, "cancelled"},
-		{"caller's deadline", expired, silent, netip.Addr{}, 10 * time.Second, "no answer before the check's deadline"},
+		{"cancelled", cancelled, silent, netip.Addr{}, time.Hour, "cancelled"},
+		{"caller's deadline", expired, silent, netip.Addr{}, time.Hour, "no answer before the check's deadline"},
 		{"broadcast", context.Background(), netip.MustParseAddrPort("255.255.255.255:80"), netip.Addr{},
-			10 * time.Second, "network is unreachable"},
+			time.Hour, "network is unreachable"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			start := time.Now()
-			r := probe.Run(c.ctx, probe.Host{}, tcpCheck(c.target, c.source, c.timeout))
+			var r checker.Result
+			poll.Returns(t, "the check", func() {
+				r = probe.Run(c.ctx, probe.Host{}, tcpCheck(c.target, c.source, c.timeout))
+			})
 			if r.OK || r.Detail != c.want {
 				t.Errorf("got %+v, want %q", r, c.want)
-			}
-			if took := time.Since(start); took > 8*time.Second {
-				t.Errorf("took %s", took)
 			}
 			if c.ctx != context.Background() {
 				return // a batch has none

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/testenv"
 )
 
 func rangeAt(t *testing.T, s cluster.Store, p string) {
@@ -55,9 +56,7 @@ func leased(k string, id cluster.LeaseID) cluster.Op {
 
 // leaseEnds: a lease lasts while it is kept alive, and its keys go with it in one revision.
 func leaseEnds(t *testing.T, s cluster.Store, p string) {
-	if testing.Short() {
-		t.Skip("waits for a lease to expire")
-	}
+	testenv.Slow(t)
 	const ttl = 2 * time.Second
 	id, other := grant(t, s, ttl), grant(t, s, time.Hour)
 	do(t, s, puts(leased(p+"a", id), leased(p+"b", id), leased(p+"moved", id), leased(p+"other", other)))

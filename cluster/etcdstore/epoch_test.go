@@ -12,6 +12,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 )
 
 // A removal changes the cluster secret. A member that joins afterwards has only the new secret, and
@@ -36,7 +37,7 @@ func TestSnapshotAfterRemoval(t *testing.T) {
 	if err := s.RemoveMember(ctxT(t), 2); err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("the first log entry is deleted", func() error {
+	poll.Eventually(l.t, "the first log entry is deleted", func() error {
 		if _, err := s.Txn(ctxT(t), write("/k", "v")); err != nil {
 			return err
 		}
@@ -69,7 +70,7 @@ func TestWriteOfRestartedRemovedMember(t *testing.T) {
 	if err := s.RemoveMember(ctxT(t), 2); err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("the member learns of its removal", func() error {
+	poll.Eventually(l.t, "the member learns of its removal", func() error {
 		if !gone.store.Status().Removed {
 			return errors.New("not yet")
 		}

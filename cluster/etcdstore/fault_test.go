@@ -15,6 +15,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -37,7 +38,7 @@ func TestEndpointsFail(t *testing.T) {
 	for i := range l.etcd.Endpoints {
 		l.etcd.Kill(i)
 		for _, m := range l.members {
-			l.eventually("the others have a leader", func() error { return m.store.Barrier(ctxT(t)) })
+			poll.Eventually(l.t, "the others have a leader", func() error { return m.store.Barrier(ctxT(t)) })
 			n++
 			if _, err := m.store.Txn(ctxT(t), write(fmt.Sprintf("/k/%02d", n), "v")); err != nil {
 				t.Fatalf("%s, without endpoint %d: %v", m.self.Name, i, err)
@@ -47,7 +48,7 @@ func TestEndpointsFail(t *testing.T) {
 			}
 		}
 		l.etcd.Restart(i)
-		l.eventually("the etcd is whole again", func() error {
+		poll.Eventually(l.t, "the etcd is whole again", func() error {
 			_, err := l.etcd.Client().MemberList(ctxT(t))
 			return err
 		})
@@ -77,7 +78,7 @@ func TestEndpointsFail(t *testing.T) {
 		l.etcd.Restart(i)
 	}
 	for _, m := range l.members { // their tokens are not valid any more
-		l.eventually(m.self.Name+" writes when the etcd is back", func() error {
+		poll.Eventually(l.t, m.self.Name+" writes when the etcd is back", func() error {
 			_, err := m.store.Txn(ctxT(t), write("/k/back", "v"))
 			return err
 		})
@@ -99,7 +100,7 @@ func TestHangs(t *testing.T) {
 			}
 			for _, m := range l.members {
 				began, what := time.Now(), fmt.Sprintf("a write of %s without endpoint %d", m.self.Name, i)
-				l.eventually(what, func() error {
+				poll.Eventually(l.t, what, func() error {
 					_, err := m.store.Txn(ctxT(t), write("/k", "v"))
 					return err
 				})
@@ -149,7 +150,7 @@ func TestQuota(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("it takes writes again", func() error {
+	poll.Eventually(l.t, "it takes writes again", func() error {
 		_, err := s.Txn(ctxT(t), write("/k2", "v"))
 		return err
 	})
@@ -173,7 +174,7 @@ func TestCompacted(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i%20 == 19 { // the second snapshot ends the log before the first
-			l.eventually("the leader writes a snapshot", func() error {
+			poll.Eventually(l.t, "the leader writes a snapshot", func() error {
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				if s.snapshot <= uint64(i)-10 {
@@ -183,7 +184,7 @@ func TestCompacted(t *testing.T) {
 			})
 		}
 	}
-	l.eventually("the log is short", func() error {
+	poll.Eventually(l.t, "the log is short", func() error {
 		log, err := root.Get(ctxT(t), prefix+keyLog, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 		if err == nil && len(log.Kvs) > 45 {
 			err = fmt.Errorf("%d entries", len(log.Kvs))
@@ -210,7 +211,7 @@ func TestLeaderLost(t *testing.T) {
 		cfg: func(c *Config) { c.LeaderTTL = 10 * time.Second }}
 	l.create(2)
 	leader := func(not int64) (rev int64) {
-		l.eventually("one leads", func() error {
+		poll.Eventually(l.t, "one leads", func() error {
 			a, b := l.members[0].store, l.members[1].store
 			la, lb := a.leads(), b.leads()
 			ended := a.ctx.Err() != nil || b.ctx.Err() != nil
@@ -257,7 +258,7 @@ func TestAnotherEtcd(t *testing.T) {
 	l.etcd.Restart(0)
 	refused := func(word string) {
 		t.Helper()
-		l.eventually("it is refused", func() error {
+		poll.Eventually(l.t, "it is refused", func() error {
 			_, err := s.Get(ctxT(t), "/k")
 			var told *cluster.StoreError
 			if !errors.As(err, &told) || !strings.Contains(told.Reason, word) || told.Todo == "" {
@@ -276,7 +277,7 @@ func TestAnotherEtcd(t *testing.T) {
 	l.etcd.Kill(0)
 	l.etcd.Restore(0, old)
 	l.etcd.Restart(0)
-	l.eventually("the old one is taken again", func() error { return s.Barrier(ctxT(t)) })
+	poll.Eventually(l.t, "the old one is taken again", func() error { return s.Barrier(ctxT(t)) })
 
 	// The operator of the etcd puts back what was there before another change.
 	root := l.etcd.Client()
@@ -322,7 +323,7 @@ func TestForged(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range l.members {
-			l.eventually(what+" is refused", func() error {
+			poll.Eventually(l.t, what+" is refused", func() error {
 				if _, err := m.store.Get(ctxT(t), "/k/0"); !errors.Is(err, cluster.ErrFailed) {
 					return fmt.Errorf("told %w", err)
 				}
@@ -333,7 +334,7 @@ func TestForged(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range l.members {
-			l.eventually("they go on without "+what, func() error {
+			poll.Eventually(l.t, "they go on without "+what, func() error {
 				_, err := m.store.Txn(ctxT(t), write("/k/"+what, "v"))
 				return err
 			})
@@ -372,7 +373,7 @@ func TestRemoved(t *testing.T) {
 		t.Errorf("who was away: %v", err)
 	}
 	for _, m := range []*testMember{gone, goneAway} {
-		l.eventually(m.self.Name+" knows", func() error {
+		poll.Eventually(l.t, m.self.Name+" knows", func() error {
 			if !m.store.Status().Removed {
 				return errors.New("it does not")
 			}
@@ -395,7 +396,7 @@ func TestRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	thief.start()
-	l.eventually("the thief is out", func() error {
+	poll.Eventually(l.t, "the thief is out", func() error {
 		if st := thief.store.Status(); !st.Removed {
 			return fmt.Errorf("%+v", st)
 		}
@@ -428,7 +429,7 @@ func TestRekeyed(t *testing.T) {
 	}
 	m.start()
 	l.cfg = nil
-	l.eventually("the others know its key", func() error {
+	poll.Eventually(l.t, "the others know its key", func() error {
 		if now := s.Status().Members[1]; now.Key != m.self.Key {
 			return fmt.Errorf("%+v", now)
 		}

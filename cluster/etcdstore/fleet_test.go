@@ -15,6 +15,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 )
 
 // fleet is many clusters of three directors on one etcd of three members, all on this machine.
@@ -82,7 +83,7 @@ func (f *fleet) create() {
 			roster.Put(m.self)
 		}
 		var err error
-		l.eventually("it is made", func() error {
+		poll.Eventually(l.t, "it is made", func() error {
 			err = Create(f.b.Context(), l.members[0].dir, l.members[0].self, &own, roster,
 				cluster.NewKeyspace(cluster.HistoryLimit{}, nil))
 			return err
@@ -96,7 +97,7 @@ func (f *fleet) create() {
 		}
 		for _, m := range l.members {
 			m.start()
-			l.eventually("it has the state", func() error { return m.store.Barrier(ctxT(f.b)) })
+			poll.Eventually(l.t, "it has the state", func() error { return m.store.Barrier(ctxT(f.b)) })
 		}
 	})
 	f.report(time.Since(began).Seconds(), "setup-s")

@@ -15,6 +15,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -127,7 +128,7 @@ func (l *lab) join() *testMember {
 		l.t.Fatal(err)
 	}
 	m.start()
-	l.eventually(m.self.Name+" has the state", func() error { return m.store.Barrier(ctxT(l.t)) })
+	poll.Eventually(l.t, m.self.Name+" has the state", func() error { return m.store.Barrier(ctxT(l.t)) })
 	return m
 }
 
@@ -142,14 +143,3 @@ func write(k, v string) cluster.Txn {
 }
 
 type keyValue = mvccpb.KeyValue
-
-func (l *lab) eventually(what string, f func() error) {
-	l.t.Helper()
-	var err error
-	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if err = f(); err == nil {
-			return
-		}
-	}
-	l.t.Fatalf("%s: %v", what, err)
-}

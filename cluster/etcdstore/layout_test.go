@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 )
 
 // A running member and a restarted one both refuse a newer or invalid layout version. They write
@@ -30,7 +31,7 @@ func TestLayoutVersion(t *testing.T) {
 		}
 		l.members[1].start()
 		for _, m := range l.members {
-			l.eventually(m.self.Name+" refuses "+c[0], func() error {
+			poll.Eventually(l.t, m.self.Name+" refuses "+c[0], func() error {
 				if st := m.store.Status(); len(st.Refused) != 1 || !strings.Contains(st.Refused[0].Reason, c[1]) {
 					return fmt.Errorf("%+v", st)
 				}
@@ -53,7 +54,7 @@ func TestLayoutVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range l.members {
-		l.eventually(m.self.Name+" writes again", func() error {
+		poll.Eventually(l.t, m.self.Name+" writes again", func() error {
 			_, err := m.store.Txn(ctxT(t), write("/k", "v"))
 			return err
 		})

@@ -12,6 +12,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/poll"
 )
 
 type testLog = Log[*cluster.Keyspace]
@@ -40,7 +41,7 @@ func keysOf(s *testLog) (keys []string) {
 // put has a key written, trying again as long as that fails.
 func (l *lab) put(s *testLog, key string) {
 	l.t.Helper()
-	l.eventually(key+" is written", func() error {
+	poll.Eventually(l.t, key+" is written", func() error {
 		done := make(chan error, 1)
 		entry := cluster.Command{Txn: write(key, "a secret word")}.Encode()
 		s.Propose(func(cluster.RequestID) []byte { return entry }, func(_ any, err error) { done <- err })
@@ -50,7 +51,7 @@ func (l *lab) put(s *testLog, key string) {
 
 func (l *lab) alike(logs ...*testLog) {
 	l.t.Helper()
-	l.eventually("all have the same", func() error {
+	poll.Eventually(l.t, "all have the same", func() error {
 		for _, s := range logs {
 			if a, b := keysOf(logs[0]), keysOf(s); !slices.Equal(a, b) || !s.Joined() {
 				return fmt.Errorf("%v and %v, joined %v", a, b, s.Joined())
@@ -80,7 +81,7 @@ func TestSecondLog(t *testing.T) {
 			if err := l.members[0].store.RemoveMember(ctxT(t), 4); err != nil {
 				t.Fatal(err)
 			}
-			l.eventually("another secret is in use", func() error {
+			poll.Eventually(l.t, "another secret is in use", func() error {
 				a.mu.Lock()
 				defer a.mu.Unlock()
 				if a.secret.epoch != 2 || a.At.Rev == 0 {
@@ -179,7 +180,7 @@ func testLogLimits(t *testing.T, version string) {
 		a.Propose(func(cluster.RequestID) []byte { return entry }, func(_ any, err error) { done <- err })
 		return <-done
 	}
-	l.eventually("it is refused", func() error {
+	poll.Eventually(l.t, "it is refused", func() error {
 		if err := try(); !errors.Is(err, cluster.ErrFull) {
 			return fmt.Errorf("told %w", err)
 		}
@@ -195,7 +196,7 @@ func testLogLimits(t *testing.T, version string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("it goes on", func() error {
+	poll.Eventually(l.t, "it goes on", func() error {
 		if _, err := root.Put(ctxT(t), "y", "y"); err != nil { // room is counted when something is written
 			t.Fatal(err)
 		}

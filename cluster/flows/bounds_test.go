@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/testenv"
 	"quorate/ipvs/connsync"
 )
 
@@ -38,9 +39,7 @@ func TestJoin(t *testing.T) {
 // TestOverload: while nothing can be told, memory stays bounded. Signs of life are given up first,
 // new connections then, and the end of one is told.
 func TestOverload(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fills the queues")
-	}
+	testenv.Heavy(t)
 	w := newWorld(t, nil, "d1")
 	d := w.directors[0]
 	d.takes(vip, true)
@@ -74,9 +73,7 @@ func TestOverload(t *testing.T) {
 
 // TestFloodWaits: while more comes than can be told, connections that are established go first.
 func TestFloodWaits(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fills the queues")
-	}
+	testenv.Heavy(t)
 	w := newWorld(t, nil, "d1")
 	d := w.directors[0]
 	d.takes(vip, true)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/testenv"
 )
 
 // host is a director with its Former, in a model of the store and of raft.
@@ -200,9 +201,7 @@ func (f *forming) whole() string {
 // TestFormer: whatever happens to directors, in the end all are in one group. The connections are
 // there if some director always had them.
 func TestFormer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a random search")
-	}
+	testenv.Heavy(t)
 	seeds, lost := uint64(1000), 0
 	for seed := range seeds {
 		f := newForming(t, seed, 2+int(seed%4))

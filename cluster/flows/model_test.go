@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/testenv"
 	"quorate/ipvs/connsync"
 )
 
@@ -54,9 +55,7 @@ type model struct {
 // TestModel: whatever is late, lost, doubled or restarted, no closed connection comes back, no
 // open one is lost that the others could know of, and all have the same in the end.
 func TestModel(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a random search")
-	}
+	testenv.Heavy(t)
 	first, last := uint64(1), *seeds
 	if round, err := strconv.ParseUint(os.Getenv("QUORATE_SOAK"), 10, 32); err == nil {
 		first, last = 1000*round, 1000*round+1000

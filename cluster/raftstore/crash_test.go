@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -155,7 +156,7 @@ func TestCrashesLoseNothing(t *testing.T) {
 	}
 	var first []cluster.KV
 	for _, m := range ms {
-		l.eventually(m.self.Name+" has caught up", func() error { return m.get().Barrier(ctxT(t)) })
+		poll.Eventually(l.t, m.self.Name+" has caught up", func() error { return m.get().Barrier(ctxT(t)) })
 		kvs, rev := m.get().LocalRange("")
 		if first == nil {
 			first = kvs
@@ -422,7 +423,7 @@ func killLeader(t *testing.T) error {
 	began := time.Now()
 	for _, m := range ms {
 		if m != lead {
-			l.eventually("a write", func() error { // the first may have been handed to the old leader
+			poll.Eventually(l.t, "a write", func() error { // the first may have been handed to the old leader
 				_, err := m.store.Txn(ctxT(t), put("/on/"+m.self.Name, "1"))
 				return err
 			})

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 )
 
 // faultyDisk refuses writes while err is set. As on a full disk, part of what it refuses may be
@@ -97,7 +98,7 @@ func TestDiskFailure(t *testing.T) {
 				if m == lead {
 					continue
 				}
-				l.eventually("the others go on", func() error {
+				poll.Eventually(l.t, "the others go on", func() error {
 					_, err := m.store.Txn(ctxT(t), put("/on/"+m.self.Name, "1"))
 					return err
 				})
@@ -211,13 +212,13 @@ func TestFullDiskOfOne(t *testing.T) {
 	disks[lead.self.ID].fail(&os.PathError{Op: "write", Path: "/x/wal", Err: syscall.ENOSPC})
 	for _, m := range ms {
 		if m != lead {
-			l.eventually("the others go on", func() error {
+			poll.Eventually(l.t, "the others go on", func() error {
 				_, err := m.store.Txn(ctxT(t), put("/on/"+m.self.Name, "1"))
 				return err
 			})
 		}
 	}
-	l.eventually("it hands over", func() error {
+	poll.Eventually(l.t, "it hands over", func() error {
 		if st := lead.store.Status(); st.Leader == lead.self.ID || st.Full == "" {
 			return fmt.Errorf("%+v", st)
 		}
@@ -230,7 +231,7 @@ func TestFullDiskOfOne(t *testing.T) {
 		t.Errorf("read: %v", kvs)
 	}
 	disks[lead.self.ID].err.Store(nil)
-	l.eventually("it takes writes again", func() error {
+	poll.Eventually(l.t, "it takes writes again", func() error {
 		_, err := lead.store.Txn(ctxT(t), put("/k", "1"))
 		return err
 	})

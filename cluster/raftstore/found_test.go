@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 )
 
 // TestFound: members who begin a store together have what each of them was given. One that was
@@ -30,5 +31,5 @@ func TestFound(t *testing.T) {
 		t.Fatalf("%+v, %v", kv, err)
 	}
 	ms[0].stop()
-	l.eventually("it votes", func() error { _, err := ms[2].store.Txn(ctxT(t), put("/k2", "v")); return err })
+	poll.Eventually(l.t, "it votes", func() error { _, err := ms[2].store.Txn(ctxT(t), put("/k2", "v")); return err })
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 )
 
 // tally is a state machine that is no key-value map: it adds up numbers.
@@ -103,7 +104,7 @@ func TestGroups(t *testing.T) {
 		}
 	}
 	for i, g := range gs {
-		l.eventually("every member adds up the same", func() error {
+		poll.Eventually(l.t, "every member adds up the same", func() error {
 			if err := g.Barrier(ctxT(t)); err != nil {
 				return err
 			}

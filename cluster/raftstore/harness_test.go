@@ -27,6 +27,8 @@ import (
 	"go.uber.org/goleak"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -47,9 +49,7 @@ func realSegments(t testing.TB) {
 // short times, or count the memory and goroutines of the process.
 func slow(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("waits for elections in real time")
-	}
+	testenv.Slow(t)
 }
 
 // waits marks a slow test that mostly waits, and runs it beside others of its kind.
@@ -315,7 +315,7 @@ func (l *lab) members(n int) []*labMember {
 			l.t.Fatal(err)
 		}
 	}
-	l.eventually("all members are voters", func() error {
+	poll.Eventually(l.t, "all members are voters", func() error {
 		for _, m := range ms {
 			st := m.store.Status()
 			if len(st.Members) != n || !st.HasQuorum {
@@ -332,27 +332,12 @@ func (l *lab) members(n int) []*labMember {
 	return ms
 }
 
-func (l *lab) eventually(what string, f func() error) {
-	l.t.Helper()
-	deadline := time.Now().Add(patience)
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			l.t.Fatalf("%s: %v", what, err)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-}
-
 // leader waits until all running members of ms follow the same one of them, and returns it. A write
 // through a member that still follows an earlier leader would fail.
 func (l *lab) leader(ms []*labMember) *labMember {
 	l.t.Helper()
 	var found *labMember
-	l.eventually("a leader", func() error {
+	poll.Eventually(l.t, "a leader", func() error {
 		found = nil
 		leaders := map[uint64]bool{}
 		for _, m := range ms {

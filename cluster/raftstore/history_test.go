@@ -16,6 +16,8 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/clustertest"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 )
 
 func TestConformance(t *testing.T) {
@@ -91,7 +93,7 @@ func TestLinearizable(t *testing.T) {
 	waits(t)
 	histories, from := 1, uint64(5)
 	if round, err := strconv.ParseUint(os.Getenv("QUORATE_SOAK"), 10, 32); err == nil {
-		histories, from = 200, 1000*round
+		histories, from = testenv.SoakSize(1, 200), 1000*round
 	}
 	for seed := from; seed < from+uint64(histories) && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { linearizable(t, seed) })
@@ -116,7 +118,7 @@ func linearizable(t *testing.T, seed uint64) {
 			t.Fatal(err)
 		}
 	}
-	l.eventually("three voters", func() error {
+	poll.Eventually(l.t, "three voters", func() error {
 		st := ms[2].store.Status()
 		if st.Self.Learner || len(st.Members) != 3 || st.Self.ID == 0 {
 			return fmt.Errorf("%+v", st)

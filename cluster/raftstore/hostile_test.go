@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 )
 
 // intruder speaks the port's frames with the rights of a member, whose host he has taken over.
@@ -87,7 +88,7 @@ func unharmed(l *lab, ms []*labMember, what string) {
 			}
 		}
 		for _, m := range ms {
-			l.eventually(fmt.Sprintf("%s: %s writes, restarted %v", what, m.self.Name, restart),
+			poll.Eventually(l.t, fmt.Sprintf("%s: %s writes, restarted %v", what, m.self.Name, restart),
 				func() error {
 					if f := m.store.Status().Failed; f != "" {
 						l.t.Fatalf("%s: the store of %s failed: %s", what, m.self.Name, f)
@@ -238,7 +239,7 @@ func TestInventedMembers(t *testing.T) {
 			t.Fatalf("member %d: %v", m.ID, err)
 		}
 	}
-	l.eventually("the callers are forgotten", func() error {
+	poll.Eventually(l.t, "the callers are forgotten", func() error {
 		if n := runtime.NumGoroutine(); n > goroutines+10 {
 			return fmt.Errorf("%d goroutines, %d before", n, goroutines)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 )
 
 // TestLeaseNeedsAllMembers: an older program would skip what has to do with leases, and hold other
@@ -16,7 +17,7 @@ func TestLeaseNeedsAllMembers(t *testing.T) {
 	l := newLab(t)
 	ms := l.members(3)
 	for _, m := range ms[:2] { // a later handshake would overwrite the version that older sets
-		l.eventually(m.self.Name+" is connected to lb3", func() error {
+		poll.Eventually(l.t, m.self.Name+" is connected to lb3", func() error {
 			if ok, why := m.store.tr.reachable(3); !ok {
 				return errors.New(why)
 			}

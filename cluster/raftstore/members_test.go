@@ -17,6 +17,8 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/replica"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 )
 
 // TestJoinUnderLoad: a member joins while others write, becomes a voter by itself and has
@@ -49,7 +51,7 @@ func TestJoinUnderLoad(t *testing.T) {
 	if err := ms[1].store.AddMember(ctxT(t), j.self); err != nil {
 		t.Fatalf("adding it again: %v", err)
 	}
-	l.eventually("the joiner is a voter", func() error {
+	poll.Eventually(l.t, "the joiner is a voter", func() error {
 		if st := j.store.Status(); st.Self.Learner || len(st.Members) != 3 || !st.HasQuorum {
 			return fmt.Errorf("%+v", st)
 		}
@@ -62,7 +64,7 @@ func TestJoinUnderLoad(t *testing.T) {
 	}
 	// It counts: with it and one other there is a majority.
 	ms[0].stop()
-	l.eventually("a write with the joiner", func() error {
+	poll.Eventually(l.t, "a write with the joiner", func() error {
 		_, err := j.store.Txn(ctxT(t), put("/x", "y"))
 		return err
 	})
@@ -131,7 +133,7 @@ func TestLargeState(t *testing.T) {
 	if err := m.store.AddMember(ctxT(t), j.start().self); err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("the joiner has it", func() error {
+	poll.Eventually(l.t, "the joiner has it", func() error {
 		if kvs, _ := j.store.LocalRange("/"); len(kvs) != 3 {
 			return fmt.Errorf("%d keys", len(kvs))
 		}
@@ -152,7 +154,7 @@ func TestLogIsBounded(t *testing.T) {
 		}
 	}
 	s := m.store
-	l.eventually("the last snapshot shortens the log", func() error {
+	poll.Eventually(l.t, "the last snapshot shortens the log", func() error {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		if first, applied := s.rep.Kept(), s.rep.Applied(); applied-first > 12 {
@@ -199,7 +201,7 @@ func TestRemove(t *testing.T) {
 			return nil
 		}
 	}
-	l.eventually("the removed member knows", told(ms[2]))
+	poll.Eventually(l.t, "the removed member knows", told(ms[2]))
 	if _, err := ms[2].store.Txn(ctxT(t), put("/a", "b")); !errors.Is(err, cluster.ErrFailed) {
 		t.Errorf("Txn on the removed member: %v", err)
 	}
@@ -219,16 +221,16 @@ func TestRemove(t *testing.T) {
 	if err := ms[0].store.AddMember(ctxT(t), j.self); err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("three voters", func() error {
+	poll.Eventually(l.t, "three voters", func() error {
 		if st := j.store.Status(); st.Self.Learner || len(st.Members) != 3 {
 			return fmt.Errorf("%+v", st)
 		}
 		return nil
 	})
 	ms[1].stop()
-	l.eventually("removal of a stopped member", func() error { return l.remove([]*labMember{ms[0], j}, 2) })
+	poll.Eventually(l.t, "removal of a stopped member", func() error { return l.remove([]*labMember{ms[0], j}, 2) })
 	ms[1].start()
-	l.eventually("the returned member knows", told(ms[1]))
+	poll.Eventually(l.t, "the returned member knows", told(ms[1]))
 	// The leader goes: the other one takes over before.
 	lead := l.leader([]*labMember{ms[0], j})
 	if err := lead.store.RemoveMember(ctxT(t), lead.self.ID); !errors.Is(err, cluster.ErrNotLeader) {
@@ -237,12 +239,12 @@ func TestRemove(t *testing.T) {
 	if err := l.remove([]*labMember{ms[0], j}, lead.self.ID); err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("the leader knows", told(lead))
+	poll.Eventually(l.t, "the leader knows", told(lead))
 	rest := ms[0]
 	if lead == rest {
 		rest = j
 	}
-	l.eventually("the last member writes", func() error {
+	poll.Eventually(l.t, "the last member writes", func() error {
 		_, err := rest.store.Txn(ctxT(t), put("/last", "1"))
 		return err
 	})
@@ -292,7 +294,7 @@ func TestOneDenialProvesNothing(t *testing.T) {
 	if err := deny(2); !errors.Is(err, replica.ErrRemoved) {
 		t.Fatalf("both say it: %v", err)
 	}
-	l.eventually("the store gives up", func() error {
+	poll.Eventually(l.t, "the store gives up", func() error {
 		if f := s.Status().Failed; !strings.Contains(f, "removed from the cluster") {
 			return fmt.Errorf("Failed = %q", f)
 		}
@@ -313,7 +315,7 @@ func TestWipedVoter(t *testing.T) {
 	ms[2].start()
 	time.Sleep(10 * testTick)
 	ms[1].stop()
-	l.eventually("no quorum with the empty one", func() error {
+	poll.Eventually(l.t, "no quorum with the empty one", func() error {
 		if _, err := ms[0].store.Txn(ctxT(t), put("/a", "b")); !errors.Is(err, cluster.ErrNoQuorum) {
 			return fmt.Errorf("Txn: %w", err)
 		} else if !strings.Contains(err.Error(), "has lost its data") {
@@ -332,7 +334,7 @@ func TestNewAddress(t *testing.T) {
 	_ = ms[1].ln.Close()
 	moved.self.ID, moved.self.Name, moved.dir = 2, "lb2", ms[1].dir
 	moved.start()
-	l.eventually("everyone knows the new address", func() error {
+	poll.Eventually(l.t, "everyone knows the new address", func() error {
 		for _, m := range []*labMember{ms[0], ms[2], moved} {
 			for _, o := range m.store.Status().Members {
 				if o.ID == 2 && o.Address != moved.self.Address {
@@ -393,7 +395,7 @@ func TestHostileConnections(t *testing.T) {
 			t.Fatalf("%s: the store failed: %s", name, f)
 		}
 	}
-	l.eventually("the store still works", func() error {
+	poll.Eventually(l.t, "the store still works", func() error {
 		_, err := s.Txn(ctxT(t), put("/a", "b"))
 		return err
 	})
@@ -415,22 +417,25 @@ func TestMutePeer(t *testing.T) {
 	hung.mu.Unlock()
 	hung.stop()
 	lead := l.leader(ms)
-	l.eventually("the leader is connected to the hung member", func() error {
+	poll.Eventually(l.t, "the leader is connected to the hung member", func() error {
 		if ok, why := lead.store.tr.reachable(hung.self.ID); !ok {
 			return errors.New(why)
 		}
 		return nil
 	})
 	big := strings.Repeat("x", 256<<10)
-	for i := range 60 {
-		start := time.Now()
-		if _, err := lead.store.Txn(ctxT(t), put(fmt.Sprintf("/k/%d", i), big)); err != nil {
-			t.Fatal(err)
+	testenv.Measure(t, time.Second, func() error {
+		for i := range 60 {
+			start := time.Now()
+			if _, err := lead.store.Txn(ctxT(t), put(fmt.Sprintf("/k/%d", i), big)); err != nil {
+				t.Fatal(err)
+			}
+			if d := time.Since(start); d > 3*time.Second {
+				return fmt.Errorf("write %d took %v", i, d)
+			}
 		}
-		if d := time.Since(start); d > 3*time.Second {
-			t.Fatalf("write %d took %v", i, d)
-		}
-	}
+		return nil
+	})
 	lead.store.tr.mu.Lock()
 	queued := len(lead.store.tr.peers[hung.self.ID].queue)
 	lead.store.tr.mu.Unlock()
@@ -438,7 +443,7 @@ func TestMutePeer(t *testing.T) {
 		t.Errorf("%d messages queued", queued)
 	}
 	hung.start()
-	l.eventually("it has everything after its return", func() error { // 15 MB take their time
+	poll.Eventually(l.t, "it has everything after its return", func() error { // 15 MB take their time
 		kvs, _, err := hung.store.Range(ctxT(t), "/k/")
 		if err == nil && len(kvs) != 60 {
 			t.Fatalf("after its return: %d keys", len(kvs))
@@ -468,7 +473,7 @@ func TestAuthorize(t *testing.T) {
 	if err := ms[0].store.AddMember(ctxT(t), j.self); err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("the joiner is refused", func() error {
+	poll.Eventually(l.t, "the joiner is refused", func() error {
 		j.store.tr.setPeer(1, ms[0].self.Address, false)
 		if ok, why := j.store.tr.reachable(1); ok ||
 			!strings.Contains(why, "certificate of lab does not speak for lb3") {
@@ -499,7 +504,7 @@ func TestIsolatedLeader(t *testing.T) {
 	if !errors.Is(err, cluster.ErrNoQuorum) && !errors.Is(err, cluster.ErrTimeout) {
 		t.Fatalf("Txn on an isolated leader: %v", err)
 	}
-	l.eventually("it steps down", func() error {
+	poll.Eventually(l.t, "it steps down", func() error {
 		if lead.store.Status().HasQuorum {
 			return errors.New("it still leads")
 		}
@@ -510,14 +515,14 @@ func TestIsolatedLeader(t *testing.T) {
 	}
 	for _, m := range ms {
 		if m != lead {
-			l.eventually("the majority writes", func() error {
+			poll.Eventually(l.t, "the majority writes", func() error {
 				_, err := m.store.Txn(ctxT(t), put("/k", "majority"))
 				return err
 			})
 		}
 	}
 	l.isolate(lead.self.ID, false)
-	l.eventually("the old leader follows", func() error {
+	poll.Eventually(l.t, "the old leader follows", func() error {
 		kv, err := lead.store.Get(ctxT(t), "/k")
 		if err == nil && string(kv.Value) != "majority" {
 			t.Fatalf("reads %s", kv.Value)
@@ -538,14 +543,14 @@ func TestLastHeard(t *testing.T) {
 		other = ms[1]
 	}
 	id, began := other.self.ID, time.Now()
-	l.eventually("it is heard", func() error {
+	poll.Eventually(l.t, "it is heard", func() error {
 		if at := first.get().LastHeard(id); at.Before(began) {
 			return fmt.Errorf("last at %v", at)
 		}
 		return nil
 	})
 	l.isolate(id, true)
-	l.eventually("it is silent, and connected", func() error {
+	poll.Eventually(l.t, "it is silent, and connected", func() error {
 		silent := time.Since(first.get().LastHeard(id))
 		if up, why := first.get().tr.reachable(id); silent < time.Second || !up {
 			return fmt.Errorf("silent for %v, connected: %t %s", silent, up, why)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 )
 
 // TestRecover: the last member goes on alone with all that it has on disk, and those that were
@@ -40,7 +41,7 @@ func TestRecover(t *testing.T) {
 	for _, m := range ms[1:] {
 		m.start()
 	}
-	l.eventually("the others have a leader", func() error {
+	poll.Eventually(l.t, "the others have a leader", func() error {
 		if !ms[1].get().Status().HasQuorum {
 			return errors.New("none")
 		}
@@ -64,7 +65,7 @@ func TestRecover(t *testing.T) {
 	if err := s.AddMember(ctxT(t), fourth.self); err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("the new one has the data", func() error {
+	poll.Eventually(l.t, "the new one has the data", func() error {
 		if kvs, _ := fourth.get().LocalRange("/a"); len(kvs) != 1 || string(kvs[0].Value) != "new" {
 			return fmt.Errorf("%v", kvs)
 		}

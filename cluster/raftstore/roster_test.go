@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 )
 
 // The member list names each member's key. It reaches the owner of the listener after every change
@@ -24,7 +25,7 @@ func TestRosterHoldsKeys(t *testing.T) {
 	}
 	knows := func(id uint64, want ...cluster.Key) {
 		t.Helper()
-		l.eventually("the owner knows the keys", func() error {
+		poll.Eventually(l.t, "the owner knows the keys", func() error {
 			mu.Lock()
 			defer mu.Unlock()
 			r := told[id]

@@ -8,16 +8,23 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 )
 
 // slowDisk delays each write to the log.
 type slowDisk struct {
 	Disk
-	takes atomic.Int64
+	takes   atomic.Int64
+	delayed atomic.Int64 // writes so far
 }
 
 func (d *slowDisk) Append(hs *raftpb.HardState, ents []*raftpb.Entry) error {
-	time.Sleep(time.Duration(d.takes.Load()))
+	if takes := d.takes.Load(); takes > 0 {
+		time.Sleep(time.Duration(takes))
+		d.delayed.Add(1)
+	}
 	return d.Disk.Append(hs, ents)
 }
 
@@ -40,16 +47,20 @@ func TestSlowDisk(t *testing.T) {
 	timeout := electionTicks * testTick
 	for _, slow := range []*labMember{lead, others[0]} {
 		disks[slow.self.ID].takes.Store(int64(3 * timeout))
-		for n := range 5 {
-			began := time.Now()
-			if _, err := others[1].store.Txn(ctxT(t), put(fmt.Sprintf("/%d/%d", slow.self.ID, n),
-				"x")); err != nil {
-				t.Fatalf("%s is slow: %v", slow.self.Name, err)
+		testenv.Measure(t, timeout, func() error {
+			// A commit that waited for the slow disk would let it finish a write each time.
+			const writes = 5
+			before := disks[slow.self.ID].delayed.Load()
+			for n := range writes {
+				if _, err := others[1].store.Txn(ctxT(t), put(fmt.Sprintf("/%d/%d", slow.self.ID, n), "x")); err != nil {
+					t.Fatalf("%s is slow: %v", slow.self.Name, err)
+				}
 			}
-			if took := time.Since(began); took > 2*timeout {
-				t.Errorf("%s is slow, and a write elsewhere took %v", slow.self.Name, took)
+			if n := disks[slow.self.ID].delayed.Load() - before; n > 0 {
+				return fmt.Errorf("%d commits waited for %d writes of %s", writes, n, slow.self.Name)
 			}
-		}
+			return nil
+		})
 		if _, err := slow.store.Txn(ctxT(t), put("/slow", "x")); err != nil {
 			t.Errorf("write on %s: %v", slow.self.Name, err)
 		}
@@ -65,7 +76,7 @@ func TestSlowDisk(t *testing.T) {
 	if _, err := others[1].store.Txn(ctxT(t), put("/hangs", "x")); err != nil {
 		t.Fatal(err)
 	}
-	l.eventually("another member leads", func() error {
+	poll.Eventually(l.t, "another member leads", func() error {
 		if st := others[1].store.Status(); st.Leader == lead.self.ID || st.Leader == 0 {
 			return errors.New("no")
 		}
@@ -106,7 +117,7 @@ func TestWritesWhileTheStateIsSaved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l.eventually("all members save their state", func() error {
+	poll.Eventually(l.t, "all members save their state", func() error {
 		if write(); waiting.Load() < 3 {
 			return fmt.Errorf("%d do", waiting.Load())
 		}

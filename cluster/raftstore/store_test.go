@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 	"quorate/internal/testenv"
 )
 
@@ -59,7 +60,7 @@ func TestThreeMembers(t *testing.T) {
 		if m == lead {
 			continue
 		}
-		l.eventually("a write without the old leader", func() error {
+		poll.Eventually(l.t, "a write without the old leader", func() error {
 			_, err := m.store.Txn(ctxT(t), put("/after/"+m.self.Name, "y"))
 			return err
 		})
@@ -113,7 +114,7 @@ func TestMinority(t *testing.T) {
 		t.Errorf("status without quorum: %+v", st)
 	}
 	ms[1].start()
-	l.eventually("writes with two of three", func() error {
+	poll.Eventually(l.t, "writes with two of three", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := s.Txn(ctx, put("/k2", "v"))

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"quorate/cluster"
+	"quorate/internal/testenv"
 )
 
 // TestInbound shows what becomes of messages of a hostile member, the third of three. The first
@@ -426,9 +427,7 @@ func TestForgedAnswer(t *testing.T) {
 // TestLiars: random messages that are nearly right. While a leader lives they change nothing but
 // that; if there is none, the liar may become it and write what it wants, but ends no store.
 func TestLiars(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes more than a second")
-	}
+	testenv.Heavy(t)
 	t.Parallel()
 	for seed := range uint64(300) {
 		l, h := hostileLab(t)

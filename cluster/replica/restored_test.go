@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"quorate/internal/testenv"
 )
 
 // TestRestored: members whose disks are put back to older copies, while others know more, are
@@ -12,9 +14,7 @@ import (
 // says so and does not follow that leader. If it is one member alone, the leader is elected anew and
 // brings what is missing.
 func TestRestored(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes more than a second")
-	}
+	testenv.Heavy(t)
 	for _, tt := range []struct {
 		name     string
 		restored []uint64 // the others are down meanwhile

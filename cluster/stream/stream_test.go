@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"quorate/cluster"
+	"quorate/internal/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -104,18 +105,17 @@ func (l *lab) accept(i int) {
 // until publishes again and again, as those do who use it, until a condition holds.
 func (l *lab) until(what string, publish func(), ok func() bool) {
 	l.t.Helper()
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	poll.Eventually(l.t, what, func() error {
 		if publish != nil {
 			publish()
 		}
 		l.mu.Lock()
-		done := ok()
-		l.mu.Unlock()
-		if done {
-			return
+		defer l.mu.Unlock()
+		if !ok() {
+			return fmt.Errorf("heard %v", l.heard)
 		}
-	}
-	l.t.Fatalf("%s: never; heard %v", what, l.heard)
+		return nil
+	})
 }
 
 // Every member hears every other one over one connection for each pair, also after connections

@@ -115,9 +115,7 @@ func (p *patient) examine(args string) (findings map[string][]string, order []st
 // looks again. "conf NAME" keeps a configuration. "director NAME" is a host that is to run it and
 // that the script breaks, "server VIP:PORT" and "tunnel VIP:PORT" are real servers.
 func TestDoctorMends(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs network namespaces")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	p := newPatient(t)
 	defer func() { _ = exec.Command("ip", "netns", "del", p.ns).Run() }()

@@ -23,6 +23,8 @@ import (
 	"quorate/cluster/etcdstore/etcdtest"
 	"quorate/cluster/flows"
 	"quorate/internal/console"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 	"quorate/ipvs/connsync"
 	"quorate/node"
 	"quorate/node/host/supervisor"
@@ -111,9 +113,7 @@ func setup(e *testscript.Env) error {
 
 func cmdStart(ts *testscript.TestScript, _ bool, args []string) {
 	l := ts.Value(key{}).(*workers)
-	if testing.Short() {
-		l.t.Skip("runs a cluster in real time")
-	}
+	testenv.Slow(l.t)
 	name := args[0]
 	ctx, cancel := context.WithCancel(context.Background())
 	vrrp := newWorker("vrrp")
@@ -142,7 +142,7 @@ func cmdStart(ts *testscript.TestScript, _ bool, args []string) {
 	l.mu.Unlock()
 	cl := api.NewClient(filepath.Join(run, "ctl.sock"))
 	defer cl.Close()
-	poll(ts, name+" is up", func() (bool, string) {
+	await(ts, name+" is up", func() (bool, string) {
 		n, err := cl.Node(ctx)
 		if err != nil {
 			return false, err.Error()
@@ -172,7 +172,7 @@ func cmdUntil(ts *testscript.TestScript, _ bool, args []string) {
 		command = append([]string{"--socket", ts.Getenv("QUORATE_SOCKET")}, command...)
 	}
 	var b strings.Builder
-	poll(ts, fmt.Sprintf("%v shows %s", command, args[0]), func() (bool, string) {
+	await(ts, fmt.Sprintf("%v shows %s", command, args[0]), func() (bool, string) {
 		b.Reset()
 		code := execute(context.Background(), command, console.Streams{Out: &b, Err: &b})
 		return code == 0 && want.MatchString(b.String()), b.String()
@@ -180,16 +180,13 @@ func cmdUntil(ts *testscript.TestScript, _ bool, args []string) {
 	console.Say(ts.Stdout(), "%s", b.String())
 }
 
-func poll(ts *testscript.TestScript, what string, f func() (bool, string)) {
-	var last string
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		ok, got := f()
-		if ok {
-			return
+func await(ts *testscript.TestScript, what string, f func() (bool, string)) {
+	ts.Check(poll.Until(context.Background(), poll.Limit, what, func() error {
+		if ok, got := f(); !ok {
+			return fmt.Errorf("last seen:\n%s", got)
 		}
-		last = got
-	}
-	ts.Fatalf("%s: not within a minute; last seen:\n%s", what, last)
+		return nil
+	}))
 }
 
 func cmdRefuse(ts *testscript.TestScript, _ bool, args []string) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorate/internal/testenv"
 	"quorate/sim"
 	"quorate/sim/report"
 )
@@ -16,9 +17,7 @@ import (
 // The search finds nothing, and reaches every state of sim.Sometimes but the rarest. With QUORATE_SOAK, the
 // search is large enough that the command itself requires all of them.
 func TestSwarm(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a search")
-	}
+	testenv.Heavy(t)
 	seeds := 120
 	if os.Getenv("QUORATE_SOAK") != "" {
 		seeds = coverFrom
@@ -49,9 +48,7 @@ func TestSwarmReportsItsSpeed(t *testing.T) {
 
 // Equal first seeds find the same, however many processes share the work.
 func TestSwarmIsTheSame(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a search")
-	}
+	testenv.Heavy(t)
 	var first string
 	for _, jobs := range []string{"1", "3"} {
 		out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--corpus=false",
@@ -72,9 +69,7 @@ func TestSwarmIsTheSame(t *testing.T) {
 // With default settings, no drawn fault costs more than it does with plain VRRP. scripts/soak runs
 // the long search.
 func TestSwarmDifferential(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a search")
-	}
+	testenv.Heavy(t)
 	out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--differential", "--corpus=false",
 		"--seeds", "500").CombinedOutput()
 	if err != nil {

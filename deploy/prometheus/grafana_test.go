@@ -21,9 +21,7 @@ import (
 // TestDashboard: a Prometheus that has scraped a director finds data for every query of the Grafana
 // dashboard.
 func TestDashboard(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs Prometheus")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	testenv.Need(t, "prometheus")
 	path, _ := testenv.Find("prometheus")

@@ -47,9 +47,7 @@ type change struct{ words, values string }
 // TestRules has promtool play what happens: each alert fires when it should, alone, and is silent
 // else.
 func TestRules(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs promtool")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	testenv.Need(t, "promtool")
 	tested := map[string]bool{}

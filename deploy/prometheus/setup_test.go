@@ -16,9 +16,7 @@ import (
 // TestScript: whatever a prometheus.yml looks like, it has the job and the alerts afterwards, once,
 // and Prometheus accepts it; or it is as it was, and the script says what to do.
 func TestScript(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs promtool")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	testenv.Need(t, "promtool", "systemd-analyze")
 	key, pem, err := identity.NewUserKey()

@@ -5,14 +5,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"quorate/internal/testenv"
 )
 
 const root = "../.."
 
 func TestReleases(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the programs")
-	}
+	testenv.Heavy(t)
 	current, err := Describe(root)
 	if err != nil {
 		t.Fatal(err)

@@ -10,12 +10,14 @@ import (
 	"syscall"
 	"testing"
 
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 )
 
 // TestPolicy: what the policy of a new cluster lets a pushed configuration run and write.
 func TestPolicy(t *testing.T) {
+	testenv.NeedRoot(t) // the policy trusts only root's files
 	dir := t.TempDir()
 	hosttest.Must(t, errors.Join(os.MkdirAll(filepath.Join(dir, "scripts/sub"), 0o755),
 		os.MkdirAll(filepath.Join(dir, "out"), 0o755),
@@ -124,6 +126,7 @@ func TestPolicy(t *testing.T) {
 // TestPolicyFaults: a line that is not understood allows nothing, is told with its remedy, and leaves
 // the others as they are. A mistyped "read" or "connect" does not open what it was to close.
 func TestPolicyFaults(t *testing.T) {
+	testenv.NeedRoot(t) // the policy trusts only root's files
 	dir := t.TempDir()
 	file := filepath.Join(dir, "policy")
 	for _, c := range []struct {

@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"quorate/internal/testenv"
 )
 
 // The heads of all hunks are those of diff -u, and patch makes the new text of the old one without
 // an offset.
 func TestUnified(t *testing.T) {
-	if _, err := exec.LookPath("patch"); err != nil {
-		t.Skip("needs patch")
-	}
+	testenv.Need(t, "patch")
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range 60 {
 		var was, is strings.Builder

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/testenv"
 	"quorate/vrrp"
 )
 
@@ -49,12 +50,12 @@ func TestBounded(t *testing.T) {
 			Link: LinkEthernet, Data: b, Length: len(b)})
 	}
 	used := heap() - before
-	began := time.Now()
+	began := testenv.CPUTime(t)
 	s := d.Summary()
 	if err := s.Write(io.Discard, Style{}); err != nil {
 		t.Fatal(err)
 	}
-	took := time.Since(began)
+	took := testenv.CPUTime(t) - began
 	t.Logf("%d frames: %d MB, summary of %d owners in %v", frames, used>>20, len(s.Owners), took)
 	if used > 100<<20 {
 		t.Errorf("%d MB after %d frames", used>>20, frames)

@@ -17,6 +17,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/internal/testenv"
 	"quorate/node/host/statedir"
 )
 
@@ -128,9 +129,7 @@ func TestWayBackRefuses(t *testing.T) {
 
 // A conversion that is interrupted after any step, even twice, ends like an uninterrupted one.
 func TestCrashAtEveryStep(t *testing.T) {
-	if testing.Short() {
-		t.Skip("converts the state directory once for each step")
-	}
+	testenv.Heavy(t)
 	for crash := range len(steps("")) + 1 {
 		dir := unpack(t, "d2")
 		before := position(load(t, dir))

@@ -72,9 +72,7 @@ var clusters atomic.Uint32
 // Start starts a cluster and waits until it answers. Under -short it skips the test.
 func Start(t testing.TB, cfg Config) *Cluster {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs an etcd server")
-	}
+	testenv.Slow(t)
 	c := &Cluster{t: t}
 	c.program, c.built = program(t, cfg.Version)
 	if cfg.Host == "" {

@@ -11,6 +11,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/scriptpolicy"
+	"quorate/internal/testenv"
 	"quorate/node/host/conffile"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/statedir"
@@ -19,7 +20,8 @@ import (
 // What a director lacks for a configuration is found where the file names it: interfaces, networks,
 // programs.
 func TestJudge(t *testing.T) {
-	if os.Geteuid() != 0 || scriptpolicy.InUserNamespace() {
+	testenv.NeedRoot(t)
+	if scriptpolicy.InUserNamespace() {
 		t.Skip("needs root: whom scripts run as is judged")
 	}
 	// Not in a temporary directory: nobody but root may change what lies above the scripts.

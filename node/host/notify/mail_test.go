@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/poll"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 )
@@ -160,18 +161,17 @@ func TestMailQueueIsBounded(t *testing.T) {
 	log := &hosttest.LogBuffer{}
 	m := NewMailer(log.Logger(), func(error) {})
 	m.Configure(config.Global{SMTPServer: config.Value[string]{V: ln.Addr().String()},
-		NotificationEmail: []config.Value[string]{{V: "ops@example.com"}}})
+		SMTPConnectTimeout: config.Value[time.Duration]{V: time.Hour},
+		NotificationEmail:  []config.Value[string]{{V: "ops@example.com"}}})
 	for n := range 5 * mailQueue {
 		m.Tell(node.Notify{Kind: "INSTANCE", Name: fmt.Sprint("V", n), State: "MASTER"})
 	}
 	if n := m.waiting(); n != mailQueue {
 		t.Errorf("%d wait", n)
 	}
-	began := time.Now()
-	m.Close(100 * time.Millisecond)
-	if took := time.Since(began); took > 2*time.Second ||
-		!strings.Contains(log.String(), "mails were not sent before shutdown") {
-		t.Errorf("%v\n%s", took, log)
+	poll.Returns(t, "Close", func() { m.Close(100 * time.Millisecond) })
+	if !strings.Contains(log.String(), "mails were not sent before shutdown") {
+		t.Error(log)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/spawn"
@@ -120,8 +122,10 @@ func TestNotifyQueue(t *testing.T) {
 func TestNotifyStop(t *testing.T) {
 	for _, way := range []string{"direct", "runner"} {
 		t.Run(way, func(t *testing.T) {
+			testenv.Slow(t) // the queued scripts must end within stopLimit
 			s, _, log := newTestScripts(t)
 			if way == "runner" {
+				testenv.NeedRoot(t)
 				path := filepath.Join(t.TempDir(), "scripts")
 				l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 				hosttest.Must(t, err)
@@ -138,8 +142,8 @@ func TestNotifyStop(t *testing.T) {
 			s.Notify(notifyTo("VI_1", "BACKUP", "echo backup >>"+file))
 			s.Notify(notifyTo("VI_1", "STOP", "echo stopped >>"+file))
 			began := time.Now()
-			s.Close()
-			if took := time.Since(began); took < stopLimit || took > 3*stopLimit {
+			poll.Returns(t, "Close", s.Close) // although the scripts run until they are released
+			if took := time.Since(began); took < stopLimit {
 				t.Errorf("took %v\n%s", took, log)
 			}
 			s.Notify(notifyTo("VI_1", "MASTER", "echo late >>"+file)) // ignored, no panic

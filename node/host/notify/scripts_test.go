@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/poll"
 	"quorate/internal/scriptpolicy"
 	"quorate/internal/testenv"
 	"quorate/node"
@@ -239,18 +240,14 @@ func TestStubbornCheck(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() {
 		_, err := s.Run(t.Context(),
-			sh("trap '' TERM; sleep 30 & echo $$ $! >"+file+"; while :; do sleep 1; done"),
-			time.Minute)
+			sh("trap '' TERM; sleep 600 & echo $$ $! >"+file+"; while :; do sleep 1; done"),
+			time.Hour)
 		ended <- err
 	}()
 	hosttest.Eventually(t, 10*time.Second,
 		func() bool { return strings.HasSuffix(hosttest.ReadAll(file), "\n") },
 		log.String)
-	began := time.Now()
-	s.Close()
-	if took := time.Since(began); took > 3*stopLimit {
-		t.Errorf("closed after %v", took)
-	}
+	poll.Returns(t, "Close", s.Close)
 	if err := <-ended; err == nil {
 		t.Error("it ended well")
 	}

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/poll"
 	"quorate/internal/routerlab"
 	"quorate/internal/testenv"
 	"quorate/node/announce"
@@ -64,13 +65,7 @@ func check(t testing.TB, err error) {
 // eventually polls until f returns no complaint.
 func eventually(t *testing.T, f func() string) {
 	t.Helper()
-	end := time.Now().Add(patience)
-	for complaint := f(); complaint != ""; complaint = f() {
-		if time.Now().After(end) {
-			t.Fatal(complaint)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+	poll.Eventually(t, "the expected state", poll.Empty(f))
 }
 
 // lab has a director and a router's host. It plays the supervisor and the checker worker.

@@ -54,6 +54,18 @@ func TestPulse(t *testing.T) {
 	}
 }
 
+// A stopped worker is given up a second before backups with the default advert_int would take over.
+func TestStoppedWorkerIsReplacedInTime(t *testing.T) {
+	p, stop := &pulse{}, time.Now()
+	p.beats.Add(1)
+	p.look(stop, false)
+	for after := lookEvery; p.look(stop.Add(after), true) != stopped; after += lookEvery {
+		if after >= 2*time.Second {
+			t.Fatalf("not given up after %v", after)
+		}
+	}
+}
+
 // A worker that is stopped, or whose loop hangs, is replaced; one that goes on is left alone.
 func TestWatchReplacesFrozen(t *testing.T) {
 	testenv.Slow(t)
@@ -68,15 +80,10 @@ func TestWatchReplacesFrozen(t *testing.T) {
 		t.Fatal(err)
 	}
 	hosttest.Must(t, syscall.Kill(pid, syscall.SIGSTOP))
-	began := time.Now()
 	hosttest.Eventually(t, 10*time.Second,
 		func() bool { return strings.Count(hosttest.ReadAll(file), "start ") == 2 }, why)
 	if !strings.Contains(hosttest.ReadAll(file), " after the supervisor killed it because it was stopped") {
 		t.Errorf("the next one does not know why\n%s", why())
-	}
-	// The others take a silent owner's addresses after three intervals and a skew time.
-	if took := time.Since(began); took > 3*time.Second {
-		t.Errorf("replaced after %v\n%s", took, why())
 	}
 	hosttest.Eventually(t, 20*time.Second, func() bool {
 		return strings.Contains(log.String(), "worker is hung") && strings.Contains(log.String(),

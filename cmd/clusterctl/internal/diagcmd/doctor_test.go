@@ -10,15 +10,16 @@ import (
 	"testing"
 	"time"
 
+	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/internal/poll"
+	"quorate/internal/testenv"
 	"quorate/node/doctor"
 )
 
 // A clusterd that hangs does not hold up the search for what is wrong with its host.
 func TestDoctorDoesNotWait(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a timeout")
-	}
+	testenv.Slow(t)
 	t.Parallel()
 	c := &cli.Session{Socket: filepath.Join(t.TempDir(), "ctl.sock")}
 	l, err := net.Listen("unix", c.Socket)
@@ -26,10 +27,11 @@ func TestDoctorDoesNotWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
-	began := time.Now()
-	got, err := examineLocal(t.Context(), c, t.TempDir())
-	if took := time.Since(began); err != nil || len(got.Reports) != 1 || took > doctorTimeout {
-		t.Fatalf("after %v: %+v %v", took, got, err)
+	c.Timeout = time.Hour
+	var got *api.Examinations
+	poll.Returns(t, "doctor", func() { got, err = examineLocal(t.Context(), c, t.TempDir()) })
+	if err != nil || len(got.Reports) != 1 {
+		t.Fatalf("%+v %v", got, err)
 	}
 	if !slices.ContainsFunc(got.Reports[0].Findings, func(f doctor.Finding) bool { return f.Found == noAnswer.Found }) {
 		t.Errorf("the hang is not reported without a state directory: %+v", got.Reports[0])

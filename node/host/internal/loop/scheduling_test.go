@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/spawn"
@@ -21,6 +22,7 @@ import (
 // Every thread of a worker gets the place its configuration asks for and loses it again; scripts
 // start in the ordinary one.
 func TestScheduling(t *testing.T) {
+	testenv.NeedRoot(t)
 	spawner := spawn.New()
 	defer spawner.Close()
 	val := func(n int) config.Value[int] { return config.Value[int]{V: n, Set: true} }
@@ -31,9 +33,6 @@ func TestScheduling(t *testing.T) {
 	}
 	text, err := s.apply(config.Scheduling{RTPriority: val(5), CPUs: config.Value[[]int]{V: []int{0}}},
 		spawner.Tid)
-	if err != nil && os.Geteuid() != 0 {
-		t.Skip("needs CAP_SYS_NICE")
-	}
 	defer func() { _, _ = s.apply(config.Scheduling{}) }()
 	if err != nil || text != "real-time priority 5 (SCHED_RR), CPUs 0" {
 		t.Fatalf("%q %v", text, err)

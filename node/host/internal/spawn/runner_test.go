@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorate/internal/scriptpolicy"
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/spawn"
@@ -21,6 +22,7 @@ import (
 // serve starts a runner, and has s use it.
 func serve(t *testing.T, s *notify.Scripts, policy *scriptpolicy.Policy) (renew chan struct{}, ended chan error) {
 	t.Helper()
+	testenv.NeedRoot(t) // the runner serves no other user
 	path := filepath.Join(t.TempDir(), "scripts")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	hosttest.Must(t, err)

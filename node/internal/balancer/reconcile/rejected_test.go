@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/testenv"
 	"quorate/ipvs"
 	"quorate/node/internal/event"
 )
@@ -17,7 +18,6 @@ func (discard) Report(event.Entry) {}
 // A kernel that lacks the scheduler of ten thousand services must not hold up health checks. Work
 // that is quadratic in the number of rejections takes half a minute.
 func TestManyRejected(t *testing.T) {
-	t.Parallel()
 	var want ipvs.Table
 	for i := range 10000 {
 		e := ipvs.Entry{Service: ipvs.Service{Key: ipvs.Key{Protocol: ipvs.TCP,
@@ -37,7 +37,7 @@ func TestManyRejected(t *testing.T) {
 		}
 	}
 	s := New(discard{}, &DownChecks{})
-	start := time.Now()
+	start := testenv.CPUTime(t)
 	for range 3 {
 		s.Rejected(0, refused)
 		if left := s.withoutRejected(0, ops); len(left) != 0 {
@@ -47,7 +47,7 @@ func TestManyRejected(t *testing.T) {
 	if n := len(s.Rejections()); n != len(want) {
 		t.Errorf("%d services are named, want %d", n, len(want))
 	}
-	if took := time.Since(start); took > 5*time.Second {
+	if took := testenv.CPUTime(t) - start; took > 5*time.Second {
 		t.Errorf("it took %v", took)
 	}
 	if left := s.withoutRejected(maxBackoff, ops); len(left) != len(ops) {
