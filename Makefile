@@ -15,13 +15,14 @@ PACKAGING  = SOURCE_DATE_EPOCH=$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 
 PEERS     := keepalived frr bird2 ipvsadm nftables tshark tcpdump user-mode-linux kmod mount util-linux iproute2 iputils-ping arping \
              bind9-dnsutils iptables nginx exim4-daemon-light nsd socat redis-server etcd-server postgresql prometheus chromium snmpd snmp snmptrapd \
              systemd dbus apparmor rpm podman runc gcc libc6-dev openssl qemu-system-x86 cpio xz-utils \
-             ansible-core python3-apt jq
+             ansible-core python3-apt jq patch curl
 TIMEOUT   ?= 40m
 
 # "make install" unpacks the tar archive in STAGE below $(DESTDIR)$(PREFIX). The default PREFIX is /usr/local.
 STAGE     := build/stage
 
-.PHONY: all build stage install uninstall demo test test-fast bench soak lint release peers clean
+.PHONY: all build stage install uninstall demo test test-cluster test-release test-kernel test-rest test-all test-fast
+.PHONY: golden bench soak lint release peers clean
 all: build stage
 
 build:
@@ -48,10 +49,26 @@ demo: build
 	@scripts/peers user-mode-linux kmod mount iproute2 || true
 	bin/clusterctl demo
 
-test: build
-	@scripts/peers $(PEERS)
+# The tiers of docs/testing.md. The first needs only Go. The others need root, and install PEERS.
+test:
 	$(GO) vet ./...
-	scripts/test -timeout $(TIMEOUT)
+	scripts/test -timeout $(TIMEOUT) -tier base
+
+test-cluster test-release test-kernel: peers
+	scripts/test -timeout $(TIMEOUT) -tier $(@:test-%=%)
+
+test-all: test
+	$(MAKE) test-rest
+
+# The tiers after "make test", in one run, so that they share the CPUs. BESIDE is a command for the idle CPU time.
+test-rest: peers
+	scripts/test -timeout $(TIMEOUT) -tier cluster,release,kernel -complete -beside '$(BESIDE)'
+
+# Rewrites the golden files of the packages in GOLDEN. Review the diff.
+GOLDEN ?= ./...
+golden:
+	QUORATE_TEST_TIER=base $(GO) test $$($(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(GOLDEN) | \
+		awk '/datadriven/ { print $$1 }') -rewrite
 
 # For the edit loop: no labs, guests or servers, and cached results for packages that have not changed.
 test-fast:
@@ -62,7 +79,7 @@ bench: build
 
 # Long searches that CI does not wait for; SOAK is their length.
 SOAK ?= 1h
-soak: build
+soak: build peers
 	scripts/soak $(SOAK)
 
 lint:

@@ -53,7 +53,8 @@ func (r *release) sharedFiles(stage, native string) (all []file, err error) {
 		"deploy/apparmor/clusterd":       "/etc/apparmor.d/",
 	}
 	for _, pattern := range []string{
-		"README.md", "CHANGELOG.md", "docs/*.*", "docs/examples/*", "docs/screens/*", "docs/zh/*",
+		"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md",
+		"docs/*.*", "docs/examples/*", "docs/screens/*", "docs/zh/*",
 		"examples/*.conf", "examples/*.sh", "examples/routers/*", "deploy/prometheus/quorate.rules.yml",
 		"node/host/README.md", "netns-tests/README.md", "netns-tests/scenarios/*.txt",
 	} {

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,12 +18,14 @@ import (
 const (
 	logPath    = "build/test.log"
 	budgetPath = "scripts/budget"
-	qemuBudget = 4 * time.Minute
 )
 
 var (
-	timeout = flag.Duration("timeout", 40*time.Minute, "time limit of each package")
-	width   = flag.Int("p", runtime.GOMAXPROCS(0), "how many shared packages run at once")
+	timeout  = flag.Duration("timeout", 40*time.Minute, "time limit of each package")
+	tierList = flag.String("tier", "base,cluster,release,kernel", "the tiers to run")
+	complete = flag.Bool("complete", false, "fail if a test has run neither now nor in the last make test")
+	beside   = flag.String("beside", "", "a shell `command` that must succeed too, and gets the idle CPU time")
+	width    = flag.Int("p", runtime.GOMAXPROCS(0), "how many shared packages run at once")
 )
 
 func main() {
@@ -34,7 +38,7 @@ func main() {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "scripts/test:", err)
 	}
-	if !ok {
+	if !ok || err != nil {
 		os.Exit(1)
 	}
 }
@@ -45,22 +49,42 @@ func run(patterns []string) (ok bool, err error) {
 	if everything {
 		patterns = []string{"./..."}
 	}
-	jobs, err := load(patterns)
+	pkgs, err := listPackages(patterns)
 	if err != nil {
 		return false, err
 	}
+	jobs, err := selectJobs(pkgs, everything)
+	if err != nil {
+		return false, err
+	}
+	results, phases, err := runJobs(jobs)
+	if err != nil {
+		return false, err
+	}
+	ok = report(os.Stdout, results, phases, testenv.CI())
+	switch {
+	case *complete:
+		err = checkCoverage(pkgs, results)
+	case everything && testenv.Tier(*tierList) == testenv.Base:
+		err = saveBase(results)
+	}
+	return ok, err
+}
+
+// runJobs runs the jobs lane by lane, and writes their output to the log.
+func runJobs(jobs []job) ([]*result, []phase, error) {
 	// Property tests get the same inputs in every run.
 	if os.Getenv("RAPID_SEED") == "" {
 		if err := os.Setenv("RAPID_SEED", "1"); err != nil {
-			return false, err
+			return nil, nil, err
 		}
 	}
 	if err := os.MkdirAll(filepath.Dir(logPath), 0o755); err != nil {
-		return false, err
+		return nil, nil, err
 	}
 	log, err := os.Create(logPath)
 	if err != nil {
-		return false, err
+		return nil, nil, err
 	}
 	defer func() { _ = log.Close() }()
 
@@ -84,22 +108,17 @@ func run(patterns []string) (ok bool, err error) {
 	for _, j := range jobs {
 		tasks[j.lane] = append(tasks[j.lane], task(j, j.command(*timeout)))
 	}
-	if everything {
-		// A failover with IPVS and nftables in one kernel. The guest's clock counts instructions, so
-		// load does not affect it.
-		qemu := exec.Command("scripts/qemu-test", "6.1", "./netns-tests", "TestKernelFailover/native")
-		j := job{path: "scripts/qemu-test", budget: qemuBudget}
-		tasks[background] = append(tasks[background], task(j, atIdlePriority(qemu)))
-	}
 
 	var phases []phase
 	last := start
 	endPhase := func(name string) {
-		phases = append(phases, phase{name, time.Since(last)})
+		if took := time.Since(last); took > 100*time.Millisecond { // not empty
+			phases = append(phases, phase{name, took})
+		}
 		last = time.Now()
 	}
 	if err := compile(jobs); err != nil {
-		return false, err
+		return nil, nil, err
 	}
 	endPhase("compile")
 	var idle sync.WaitGroup
@@ -112,10 +131,11 @@ func run(patterns []string) (ok bool, err error) {
 	endPhase("rest of background")
 	runAll(tasks[exclusive], 1)
 	endPhase("exclusive")
-	return report(os.Stdout, results, phases, testenv.CI()), nil
+	return results, phases, nil
 }
 
-func load(patterns []string) ([]job, error) {
+// selectJobs returns the jobs that the flags ask for.
+func selectJobs(pkgs []pkg, withScripts bool) ([]job, error) {
 	text, err := os.ReadFile(budgetPath)
 	if err != nil {
 		return nil, err
@@ -124,11 +144,23 @@ func load(patterns []string) ([]job, error) {
 	if err != nil {
 		return nil, err
 	}
-	pkgs, err := listPackages(patterns)
-	if err != nil {
-		return nil, err
+	tiers := strings.Split(*tierList, ",")
+	for _, tier := range tiers {
+		if !slices.Contains(allTiers, testenv.Tier(tier)) {
+			return nil, fmt.Errorf("-tier %q: want one or more of %v, separated by commas", tier, allTiers)
+		}
 	}
 	jobs, _ := plan(pkgs, budgets)
+	if withScripts {
+		jobs = append(jobs, scripts...)
+	}
+	jobs = slices.DeleteFunc(jobs, func(j job) bool { return !slices.Contains(tiers, string(j.tier)) })
+	if len(jobs) == 0 {
+		return nil, fmt.Errorf("these packages have no tests in -tier %s: leave out the flag", *tierList)
+	}
+	if *beside != "" {
+		jobs = slices.Insert(jobs, 0, script("", *beside))
+	}
 	return jobs, nil
 }
 

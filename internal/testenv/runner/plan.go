@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"quorate/internal/testenv"
 )
 
 // A lane says what may run beside a job.
@@ -31,41 +33,60 @@ const (
 // every package below it.
 type rule struct {
 	pattern string
+	tier    testenv.Tier
 	lane    lane
 	noRace  bool
 }
 
-// rules are tried in order. Without a rule, a package is shared, and runs under the race detector
-// if it is concurrent.
+// rules are tried in order. They place a package's second run, after the base tier. Without a rule, it is
+// shared, belongs to the cluster tier, and has the race detector if the package is concurrent.
 var rules = []rule{
 	// Its guest would not stay at idle priority.
-	{"config/internal/importer", shared, true},
+	{"config/internal/importer", testenv.Cluster, shared, true},
 
 	// The detector would make the searches several times slower.
-	{"cmd/clusterlab/...", background, true},
-	{"config/...", background, true},
-	{"internal/compat/...", background, true},
-	{"sim", background, true},
-	{"sim/internal/...", background, true},
-	{"sim/rehearsal/...", background, true},
-	{"sim/swarm/...", background, true},
+	{"cmd/clusterlab/...", testenv.Cluster, background, true},
+	{"config/...", testenv.Cluster, background, true},
+	{"internal/compat/...", testenv.Cluster, background, true},
+	{"sim", testenv.Cluster, background, true},
+	{"sim/internal/...", testenv.Cluster, background, true},
+	{"sim/rehearsal/...", testenv.Cluster, background, true},
+	{"sim/swarm/...", testenv.Cluster, background, true},
 
 	// These test separately built programs, or run in User Mode Linux, where the detector cannot start.
-	{"deploy", shared, true},
-	{"netns-tests", exclusive, true},
-	{"node/host/speaker", shared, true},
-	{"sim/demo/...", exclusive, true},
-	{"sim/netns/...", exclusive, true},
-	{"sim/real/...", exclusive, true},
-	{"sim/uml/...", exclusive, true},
+	{"deploy", testenv.Release, shared, true},
+	{"netns-tests", testenv.Kernel, exclusive, true},
+	{"node/host/speaker", testenv.Kernel, shared, true},
+	{"sim/demo/...", testenv.Kernel, exclusive, true},
+	{"sim/netns/...", testenv.Kernel, exclusive, true},
+	{"sim/real/...", testenv.Kernel, exclusive, true},
+	{"sim/uml/...", testenv.Kernel, exclusive, true},
 
-	{"agent", wide, false},
-	{"cluster/etcdstore", wide, false},
-	{"cluster/raftstore", wide, false},
-	{"cmd/clusterctl", wide, false},
+	{"agent", testenv.Cluster, wide, false},
+	{"cluster/etcdstore", testenv.Cluster, wide, false},
+	{"cluster/raftstore", testenv.Cluster, wide, false},
+	{"cmd/clusterctl", testenv.Cluster, wide, false},
 
-	{"checker/probe/...", exclusive, false},
-	{"node/host/...", exclusive, false},
+	{"ipvs/kernel", testenv.Kernel, shared, false},
+	{"internal/lab", testenv.Kernel, shared, false},
+	{"checker/probe/...", testenv.Kernel, exclusive, false},
+	{"node/host/...", testenv.Kernel, exclusive, false},
+}
+
+// allTiers are the tiers of make test-all.
+var allTiers = []testenv.Tier{testenv.Base, testenv.Cluster, testenv.Release, testenv.Kernel}
+
+// scripts are the tests that go test ./... does not reach.
+var scripts = []job{
+	// A failover with IPVS and nftables in one kernel. The guest's clock counts instructions, so load does
+	// not affect it.
+	script(testenv.Kernel, "scripts/qemu-test 6.1 ./netns-tests TestKernelFailover/native"),
+	script(testenv.Release, "scripts/apidiff"),
+	script(testenv.Cluster, "scripts/planted"),
+}
+
+func script(tier testenv.Tier, command string) job {
+	return job{path: command, script: true, tier: tier, lane: background, budget: 10 * time.Minute}
 }
 
 // A timedTest asserts a speed that the race detector or idle priority makes impossible. It is left
@@ -105,12 +126,15 @@ const defaultBudget = 20 * time.Second
 type pkg struct {
 	path       string   // relative to the module
 	concurrent bool     // it starts goroutines or uses locks
+	defers     bool     // its tests can reach package testenv, and so leave the base tier
 	tests      []string // Test, Fuzz and Example functions
 }
 
-// A job is one run of go test.
+// A job is one run of go test, or of a script.
 type job struct {
 	path      string
+	script    bool // path is a shell command
+	tier      testenv.Tier
 	lane      lane
 	race      bool
 	run, skip string // patterns for go test
@@ -134,17 +158,19 @@ func matches(pattern, path string) bool {
 	return path == pattern
 }
 
-// plan returns jobs that together run each test once, with the largest budget first. It also
-// returns the timed tests that no package has.
+// plan returns the jobs of all tiers, with the largest budget first. Every package runs in the base tier.
+// It runs again in one other tier if that adds tests or the race detector. plan also returns the timed tests
+// that no package has.
 func plan(pkgs []pkg, budgets map[string]time.Duration) (jobs []job, unused []timedTest) {
 	unused = slices.Clone(timedTests)
 	for _, p := range pkgs {
-		var r rule
+		r := rule{tier: testenv.Cluster}
 		if i := slices.IndexFunc(rules, func(r rule) bool { return matches(r.pattern, p.path) }); i >= 0 {
 			r = rules[i]
 		}
-		j := job{path: p.path, lane: r.lane, race: p.concurrent && !r.noRace,
+		j := job{path: p.path, tier: r.tier, lane: r.lane, race: p.concurrent && !r.noRace,
 			budget: cmp.Or(budgets[p.path], defaultBudget)}
+		jobs = append(jobs, job{path: p.path, tier: testenv.Base, budget: j.budget})
 		var timed []string
 		for _, t := range timedTests {
 			top, _, _ := strings.Cut(t.name, "/")
@@ -155,9 +181,11 @@ func plan(pkgs []pkg, budgets map[string]time.Duration) (jobs []job, unused []ti
 		}
 		if (j.race || j.lane == background) && len(timed) > 0 {
 			j.skip = strings.Join(timed, "|")
-			jobs = append(jobs, job{path: p.path, lane: exclusive, run: j.skip, budget: defaultBudget})
+			jobs = append(jobs, job{path: p.path, tier: r.tier, lane: exclusive, run: j.skip, budget: defaultBudget})
 		}
-		jobs = append(jobs, j)
+		if j.race || p.defers {
+			jobs = append(jobs, j)
+		}
 	}
 	slices.SortStableFunc(jobs, func(a, b job) int { return cmp.Compare(b.budget, a.budget) })
 	return jobs, unused

@@ -3,76 +3,19 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
 	"quorate/internal/testenv"
 )
 
-var (
-	concurrency = regexp.MustCompile(`(?m)^\s*go [[:alpha:](]|\.Go\(|AfterFunc\(|"sync(/atomic)?"`)
-	testFunc    = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)\w*)\(`)
-	// skipLine also matches in the logged output of a guest or child process.
-	skipLine = regexp.MustCompile(`^\s*--- SKIP: `)
-)
-
-// listPackages returns the packages that match the patterns and have tests.
-func listPackages(patterns []string) ([]pkg, error) {
-	list := exec.Command("go", append([]string{"list", "-json=ImportPath,Dir,GoFiles,TestGoFiles,XTestGoFiles"},
-		patterns...)...)
-	list.Stderr = os.Stderr
-	out, err := list.Output()
-	if err != nil {
-		return nil, fmt.Errorf("go list: %w", err)
-	}
-	var pkgs []pkg
-	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
-		var l struct {
-			ImportPath, Dir                    string
-			GoFiles, TestGoFiles, XTestGoFiles []string
-		}
-		if err := d.Decode(&l); err != nil {
-			return nil, fmt.Errorf("go list: %w", err)
-		}
-		code, err1 := concat(l.Dir, l.GoFiles)
-		tests, err2 := concat(l.Dir, slices.Concat(l.TestGoFiles, l.XTestGoFiles))
-		if err := errors.Join(err1, err2); err != nil {
-			return nil, err
-		}
-		p := pkg{concurrent: concurrency.Match(code)}
-		_, p.path, _ = strings.Cut(l.ImportPath, "/")
-		for _, m := range testFunc.FindAllSubmatch(tests, -1) {
-			p.tests = append(p.tests, string(m[1]))
-		}
-		pkgs = append(pkgs, p)
-	}
-	// A facade is concurrent if its parts are, and its tests are the ones that combine them.
-	for i := range pkgs {
-		pkgs[i].concurrent = pkgs[i].concurrent || slices.ContainsFunc(pkgs, func(part pkg) bool {
-			return part.concurrent && matches(pkgs[i].path+"/internal/...", part.path)
-		})
-	}
-	return slices.DeleteFunc(pkgs, func(p pkg) bool { return len(p.tests) == 0 }), nil
-}
-
-func concat(dir string, names []string) (text []byte, err error) {
-	for _, name := range names {
-		b, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil {
-			return nil, err
-		}
-		text = append(text, b...)
-	}
-	return text, nil
-}
+// skipLine also matches in the logged output of a guest or child process.
+var skipLine = regexp.MustCompile(`^\s*--- SKIP: `)
 
 // goCommand returns a go command that builds with or without the race detector. The detector needs
 // cgo. The tags keep the pure Go resolver and user lookup that the released programs have.
@@ -93,7 +36,7 @@ func compile(jobs []job) error {
 	for _, race := range []bool{false, true} {
 		var paths []string
 		for _, j := range jobs {
-			if j.race == race {
+			if j.race == race && !j.script {
 				paths = append(paths, "./"+j.path)
 			}
 		}
@@ -109,14 +52,18 @@ func compile(jobs []job) error {
 	return nil
 }
 
-// command returns the go test command of a job. The Makefile has run go vet already.
+// command returns the command of a job. The Makefile has run go vet already.
 func (j job) command(timeout time.Duration) *exec.Cmd {
+	if j.script {
+		return atIdlePriority(exec.Command("sh", "-c", j.path))
+	}
 	args := []string{"-json", "-count=1", "-vet=off", "-timeout=" + timeout.String(), "-run=" + j.run,
 		"-skip=" + j.skip}
 	if j.race {
 		args = append(args, "-exec=env CGO_ENABLED=0") // for the programs that tests build
 	}
 	cmd := goCommand(j.race, "test", append(args, "./"+j.path)...)
+	cmd.Env = append(cmd.Environ(), testenv.TierEnv+"="+string(j.tier))
 	if j.lane == background {
 		return atIdlePriority(cmd)
 	}
@@ -135,7 +82,8 @@ type result struct {
 	err       error // why the command failed
 	wall, cpu time.Duration
 
-	log     []string // every line of output
+	log     []string        // every line of output
+	ran     map[string]bool // by test or subtest; false if it is left to another tier
 	passed  int
 	failed  []failure
 	skipped []string // with the reason
@@ -163,12 +111,12 @@ func execute(j job, cmd *exec.Cmd) *result {
 }
 
 func parse(out []byte) *result {
-	r := &result{elapsed: map[string]time.Duration{}}
+	r := &result{ran: map[string]bool{}, elapsed: map[string]time.Duration{}}
 	lines, partial := map[string][]string{}, map[string]string{} // by test
 	for raw := range bytes.Lines(out) {
 		var e struct {
-			Action, Test, Output string
-			Elapsed              float64
+			Action, Test, Output, Key string
+			Elapsed                   float64
 		}
 		if json.Unmarshal(raw, &e) != nil || e.Action == "" {
 			e.Output = strings.TrimSuffix(string(raw), "\n") + "\n"
@@ -184,6 +132,12 @@ func parse(out []byte) *result {
 			continue
 		}
 		switch e.Action {
+		case "run":
+			r.ran[e.Test] = true
+		case "attr":
+			if e.Key == testenv.DeferredAttr {
+				r.ran[e.Test] = false
+			}
 		case "pass":
 			r.passed++
 		case "fail":
@@ -198,7 +152,7 @@ func parse(out []byte) *result {
 // scan records a line of output. The test printed the lines in before earlier.
 func (r *result) scan(test, line string, before []string) {
 	r.log = append(r.log, line)
-	if skipLine.MatchString(line) {
+	if ran, known := r.ran[test]; skipLine.MatchString(line) && (ran || !known) {
 		reason := ""
 		if len(before) > 0 {
 			reason = strings.TrimSpace(before[len(before)-1])

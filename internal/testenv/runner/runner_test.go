@@ -14,23 +14,23 @@ import (
 
 func TestPlan(t *testing.T) {
 	jobs, _ := plan([]pkg{
-		{path: "vrrp"},
+		{path: "vrrp", defers: true},
 		{path: "agent/internal/peers", concurrent: true, tests: []string{"TestFlood", "TestOther"}},
-		{path: "config/internal/syntax", concurrent: true},
+		{path: "config/internal/syntax", concurrent: true, defers: true},
 		{path: "configure"},
 		{path: "cluster/raftstore", concurrent: true},
 		{path: "node/host/internal/fence", concurrent: true},
-		{path: "netns-tests", concurrent: true},
+		{path: "netns-tests", concurrent: true, defers: true},
 	}, map[string]time.Duration{"netns-tests": time.Hour})
+	jobs = slices.DeleteFunc(jobs, func(j job) bool { return j.tier == testenv.Base })
 	want := []job{
-		{path: "netns-tests", lane: exclusive, budget: time.Hour},
-		{path: "vrrp", budget: defaultBudget},
-		{path: "agent/internal/peers", lane: exclusive, run: "^TestFlood$", budget: defaultBudget},
-		{path: "agent/internal/peers", race: true, skip: "^TestFlood$", budget: defaultBudget},
-		{path: "config/internal/syntax", lane: background, budget: defaultBudget},
-		{path: "configure", budget: defaultBudget},
-		{path: "cluster/raftstore", lane: wide, race: true, budget: defaultBudget},
-		{path: "node/host/internal/fence", lane: exclusive, race: true, budget: defaultBudget},
+		{path: "netns-tests", tier: testenv.Kernel, lane: exclusive, budget: time.Hour},
+		{path: "vrrp", tier: testenv.Cluster, budget: defaultBudget},
+		{path: "agent/internal/peers", tier: testenv.Cluster, lane: exclusive, run: "^TestFlood$", budget: defaultBudget},
+		{path: "agent/internal/peers", tier: testenv.Cluster, race: true, skip: "^TestFlood$", budget: defaultBudget},
+		{path: "config/internal/syntax", tier: testenv.Cluster, lane: background, budget: defaultBudget},
+		{path: "cluster/raftstore", tier: testenv.Cluster, lane: wide, race: true, budget: defaultBudget},
+		{path: "node/host/internal/fence", tier: testenv.Kernel, lane: exclusive, race: true, budget: defaultBudget},
 	}
 	if !slices.Equal(jobs, want) {
 		t.Errorf("got  %#v\nwant %#v", jobs, want)
@@ -39,7 +39,6 @@ func TestPlan(t *testing.T) {
 
 // The plan and the budgets name only tests and packages that exist.
 func TestPlanIsCurrent(t *testing.T) {
-	testenv.Need(t, "go")
 	t.Chdir("../../..")
 	pkgs, err := listPackages([]string{"./..."})
 	if err != nil {
@@ -65,19 +64,19 @@ func TestPlanIsCurrent(t *testing.T) {
 
 // The verdict and the summary, from the real output of go test.
 func TestReport(t *testing.T) {
-	testenv.Need(t, "go")
+	testenv.Heavy(t)
 	const source = `package p
 
 import ("fmt"; "os"; "strings"; "testing")
 
-func TestPass(t *testing.T) { t.Log("not shown") }
-func TestFail(t *testing.T) { t.Run("sub", func(t *testing.T) { t.Error("two owners") }) }
-func TestSkip(t *testing.T) { t.Skip("needs nginx") }
-func TestSkipInGuest(t *testing.T) { t.Log("in the guest:\nneeds nft\n--- SKIP: TestInner (0.00s)") }
-func TestRepeat(t *testing.T) { t.Log(strings.Repeat("x", 1000), %q) }
-func TestRaceInChild(t *testing.T) { fmt.Println(%q) }
-func TestPanic(t *testing.T) { go panic("boom"); select {} }
-func TestExit(t *testing.T) { fmt.Println("last words"); os.Exit(3) }
+	func TestPass(t *testing.T) { t.Log("not shown") }
+	func TestFail(t *testing.T) { t.Run("sub", func(t *testing.T) { t.Error("two owners") }) }
+	func TestSkip(t *testing.T) { t.Skip("needs nginx") }
+	func TestSkipInGuest(t *testing.T) { t.Log("in the guest:\nneeds nft\n--- SKIP: TestInner (0.00s)") }
+	func TestRepeat(t *testing.T) { t.Log(strings.Repeat("x", 1000), %q) }
+	func TestRaceInChild(t *testing.T) { fmt.Println(%q) }
+	func TestPanic(t *testing.T) { go panic("boom"); select {} }
+	func TestExit(t *testing.T) { fmt.Println("last words"); os.Exit(3) }
 `
 	dir := t.TempDir()
 	for name, text := range map[string]string{"go.mod": "module p\n",
