@@ -135,9 +135,10 @@ func (r *Replica) refuse(m *raftpb.Message, why *refusal) {
 	if r.tells(s) && r.ticks >= s.logAt {
 		s.logAt = r.ticks + logTicks
 		x := r.refusal(s)
+		next := cmp.Or(x.Todo, "run clusterctl status to see what to do")
+		// Log parsers written for release c5548a8c read the remedy from "todo".
 		r.report(LevelWarn, "rejecting messages from member", "member", s.id, "name", x.Member, "type",
-			m.GetType().String(), "reason", x.Reason, "messages", x.Times, "next",
-			cmp.Or(x.Todo, "run clusterctl status to see what to do"))
+			m.GetType().String(), "reason", x.Reason, "messages", x.Times, "next", next, "todo", next)
 	}
 }
 
