@@ -208,6 +208,7 @@ var layer = map[string][]string{
 	"packaging":            {},
 	"deploy":               {},
 
+	"internal/compat/stored":            {},
 	"internal/testenv/oldkernel":        {"internal/testenv"},
 	"internal/testenv/runner":           {"internal/testenv"},
 	"checker/probe/internal/lenienttls": {}, // does not authenticate servers: for health checks only

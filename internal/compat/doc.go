@@ -26,16 +26,19 @@
 //   - scripts/apidiff: exported Go names, in the files that build on this platform. It follows the
 //     alias of a moved type, and checks its fields, methods, comparability and interfaces.
 //   - TestScenariosOfReleases: every scenario file that a release shipped.
-//   - TestStateFixtures: state directories of both releases and of store schema versions 1 to 6. To
+//   - TestStateFixtures: state directories of all releases and of store schema versions 1 to 6. To
 //     add one, run scripts/state-fixtures and list the commit in the test.
 //   - TestStoredBackup, TestStoredContexts, TestStoredEtcd: data written by c5548a8c.
+//   - Package stored: each kind of file in a state directory, leases, backups and the etcd layout.
 //   - TestUpgradeFromRelease, TestUpgradeFrom506b534: upgrades of three running directors.
 //
 // # Freezing a release
 //
 //	go run ./internal/compat/tool freeze COMMIT
+//	scripts/state-fixtures COMMIT
+//	scripts/director-fixtures COMMIT
 //
-// Commit the new file in testdata/releases. From then on, scripts/apidiff also compares the exported
+// Commit the three new files. From then on, scripts/apidiff also compares the exported
 // Go names with that release, and the tests of cmd/clusterlab also run its scenario files. Never edit
 // a list: "tool verify" generates them again and compares.
 //
