@@ -36,64 +36,10 @@ type Directive struct {
 // Rule is the line between a directive and the output that is expected of it.
 const Rule = "----"
 
-// Parse reads a file. name appears in errors. Lines end in LF or CRLF, and the text is UTF-8 or
-// UTF-16.
-func Parse(name, text string) (*File, error) {
-	text, _ = decode(text)
-	f := &File{Name: name}
-	var lines []string
-	for line := range strings.Lines(text) {
-		lines = append(lines, strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"))
-	}
-	at := func(n int) string { return fmt.Sprintf("%s:%d", name, n+1) }
-	for n := 0; n < len(lines); n++ {
-		line := strings.TrimSpace(lines[n])
-		switch {
-		case line == "":
-			continue
-		case strings.HasPrefix(line, "#"):
-			if len(f.Directives) == 0 {
-				f.Comment += strings.TrimPrefix(strings.TrimPrefix(line, "#"), " ") + "\n"
-			}
-			continue
-		case line == Rule:
-			return nil, fmt.Errorf("%s: %q has no verb before it: expected a verb such as \"run\"", at(n), Rule)
-		}
-		d := Directive{Line: n + 1, raw: lines[n]}
-		for strings.HasSuffix(line, `\`) && n+1 < len(lines) {
-			n++
-			d.raw += "\n" + lines[n]
-			line = strings.TrimSuffix(line, `\`) + " " + strings.TrimSpace(lines[n])
-		}
-		d.Text = line
-		start := n + 1
-		for n++; n < len(lines) && lines[n] != Rule; n++ {
-		}
-		if n >= len(lines) {
-			return nil, fmt.Errorf("%s: %q is not followed by a %q line: add that line after every verb, "+
-				"even if no output is expected",
-				at(d.Line-1), d.Text, Rule)
-		}
-		for d.inputAt = start + 1; d.inputAt <= n &&
-			strings.TrimSpace(lines[d.inputAt-1]) == ""; d.inputAt++ {
-		}
-		d.Input = strings.TrimSpace(strings.Join(lines[start:n], "\n"))
-		var err error
-		d.outputFrom = n + 1
-		d.Expected, n, err = expected(lines, n+1, at)
-		if err != nil {
-			return nil, err
-		}
-		if d.outputTo = n; n < len(lines) && lines[n] == Rule {
-			d.outputTo++
-		}
-		f.Directives = append(f.Directives, d)
-	}
-	if len(f.Directives) == 0 {
-		return nil, fmt.Errorf(`%s: no verbs found: a scenario needs lines that start with a verb, such `+
-			`as "world", "conf" or "run"`, name)
-	}
-	return f, nil
+// verb is the directive's first word.
+func (d Directive) verb() string {
+	verb, _, _ := strings.Cut(d.Text, " ")
+	return verb
 }
 
 // Steps understands all directives, without a world to carry them out in.
@@ -107,26 +53,6 @@ func (f *File) Steps() ([]Step, error) {
 		}
 	}
 	return steps, nil
-}
-
-// expected reads the output that starts at line n and returns the last line it used.
-func expected(lines []string, n int, at func(int) string) (string, int, error) {
-	var b strings.Builder
-	if n < len(lines) && lines[n] == Rule {
-		first := n
-		for n++; n+1 < len(lines); n++ {
-			if lines[n] == Rule && lines[n+1] == Rule {
-				return b.String(), n + 1, nil
-			}
-			b.WriteString(lines[n] + "\n")
-		}
-		return "", 0, fmt.Errorf("%s: this block of expected output is not closed: end it with two %q lines",
-			at(first), Rule)
-	}
-	for ; n < len(lines) && strings.TrimSpace(lines[n]) != ""; n++ {
-		b.WriteString(lines[n] + "\n")
-	}
-	return b.String(), n, nil
 }
 
 // FailedError is an expectation that did not hold.

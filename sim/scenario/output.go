@@ -1,6 +1,9 @@
 package scenario
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 // explained matches a line of output that may end in an explanation. Its groups are the part that
 // counts: a timeline entry up to its first colon or "ok", and the verdict on an invariant.
@@ -34,8 +37,13 @@ func (d Directive) Accepts(output string) bool {
 	return d.Expected == "" || d.Expected == output || canonical(output) == canonical(d.Expected)
 }
 
-// canonical returns output in the current wording and without explanations.
+// canonical returns output in the current wording, without explanations and without alignment.
 func canonical(output string) string {
+	var b strings.Builder
+	for line := range strings.Lines(output) {
+		b.WriteString(strings.Join(strings.Fields(line), " ") + "\n")
+	}
+	output = b.String()
 	for _, r := range reworded {
 		output = r.old.ReplaceAllString(output, r.current)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // Update returns a scenario file with new expected output for some steps. outputs has the new output
-// by [Directive.Line]. Comments, line ends and the encoding are kept.
+// by [Directive.Line]. Steps, comments, line ends and the encoding are kept.
 //
 // Update refuses output that reports more violations of an invariant than the file records, because
 // the updated file would then expect them.
@@ -30,6 +30,7 @@ func Update(name, file string, outputs map[int]string) (string, error) {
 	}
 	lines := strings.SplitAfter(text, "\n")
 	var b strings.Builder
+	var lang Language
 	copied := 0
 	for _, d := range f.Directives {
 		out, ok := outputs[d.Line]
@@ -38,13 +39,27 @@ func Update(name, file string, outputs map[int]string) (string, error) {
 		}
 		b.WriteString(strings.Join(lines[copied:d.outputFrom], ""))
 		b.WriteString(strings.ReplaceAll(delimit(out), "\n", eol))
+		for n := d.outputFrom; n < d.outputTo; n++ {
+			switch line := clean(lines[n]); {
+			case isComment(line):
+				b.WriteString(lines[n])
+			case lang.isStep(line) && !strings.Contains("\n"+out, "\n"+line+"\n"):
+				return "", fmt.Errorf("%s:%d: %q may be a step: add a blank line before it, or delete it if it "+
+					"is old output", name, n+1, line)
+			}
+		}
 		copied = d.outputTo
-		if strings.TrimSpace(lines[copied]) != "" { // the old output ended with two rules
+		if clean(lines[copied]) != "" { // the old output ended with two rules
 			b.WriteString(eol)
 		}
 	}
 	b.WriteString(strings.Join(lines[copied:], ""))
-	return encode(b.String()), nil
+	updated := encode(b.String())
+	if after, err := Parse(name, updated); err != nil || render(after.Directives) != render(f.Directives) {
+		return "", fmt.Errorf("%s: the new output would be read as steps: delete the expected output that "+
+			"differs, so that it is not compared", name)
+	}
+	return updated, nil
 }
 
 // delimit puts rules around output that contains a blank line.

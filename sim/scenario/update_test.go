@@ -25,6 +25,9 @@ func savedAs() map[string]func(string) string {
 		"BOM":      func(s string) string { return "\ufeff" + s },
 		"BOM+CRLF": func(s string) string { return "\ufeff" + crlf(s) },
 		"UTF-16LE": wide(0, 8), "UTF-16BE": wide(8, 0),
+		"UTF-16LE, no BOM": func(s string) string { return wide(0, 8)(s)[2:] },
+		"UTF-16BE, no BOM": func(s string) string { return wide(8, 0)(s)[2:] },
+		"CR":               func(s string) string { return strings.ReplaceAll(s, "\n", "\r") },
 	}
 }
 
@@ -44,6 +47,7 @@ func TestEncodings(t *testing.T) {
 func TestUpdate(t *testing.T) {
 	for _, tt := range []struct{ before, output, after string }{
 		{"run 1s\n----\nold\n\n# kept\nmark\n----\nok\n", "a→b\nc\n", "run 1s\n----\na→b\nc\n\n# kept\nmark\n----\nok\n"},
+		{"run 1s \n---- \nold \n# kept\n \nmark\n----\t\n", "new\n", "run 1s \n---- \nnew\n# kept\n \nmark\n----\t\n"},
 		{"run 1s\n----\nold", "new\n", "run 1s\n----\nnew\n"},
 		{"run 1s\n----\nold\n", "a\n\nb\n", "run 1s\n----\n----\na\n\nb\n----\n----\n"},
 		{"run 1s\n----\n----\na\n\nb\n----\n----\nmark\n----\n", "new\n", "run 1s\n----\nnew\n\nmark\n----\n"},
@@ -92,4 +96,36 @@ func TestBackendWithoutExtensions(t *testing.T) {
 			t.Errorf("%s: got %v, want a CannotError", line, err)
 		}
 	}
+}
+
+// Whatever the file and the output are, an update keeps every line that is a step or a comment, and
+// adds no step.
+func FuzzUpdate(f *testing.F) {
+	for text := range misplaced {
+		f.Add(text, "new\n")
+	}
+	for _, output := range []string{"new\n", "new", "a\n\nb\n", "----\n", "\n----\n----\nheal\n"} {
+		f.Add("run 1s\n----\nold\n# why\n\ncheck\n----\nold\n", output)
+	}
+	var lang Language
+	f.Fuzz(func(t *testing.T, text, output string) {
+		before, err := Parse("f", text)
+		if err != nil {
+			return
+		}
+		updated, err := Update("f", text, map[int]string{before.Directives[0].Line: output})
+		if err != nil {
+			return
+		}
+		if after, err := Parse("f", updated); err != nil || render(after.Directives) != render(before.Directives) {
+			t.Fatalf("%q became %q: %v", text, updated, err)
+		}
+		text, _ = decode(text)
+		updated, _ = decode(updated)
+		for line := range strings.Lines(text) {
+			if line = clean(line); (isComment(line) || lang.isStep(line)) && !strings.Contains(clean(updated), line) {
+				t.Errorf("%q became %q, without %q", text, updated, line)
+			}
+		}
+	})
 }

@@ -198,6 +198,20 @@ func (l *Language) Read(line, input string) (Step, error) {
 	return s, nil
 }
 
+func (l *Language) isVerb(name string) bool {
+	l.verbs()
+	return l.byName[name] != nil
+}
+
+// isStep reports whether a line is a valid directive.
+func (l *Language) isStep(line string) bool {
+	if !l.isVerb(Directive{Text: line}.verb()) {
+		return false
+	}
+	_, err := l.Read(line, "")
+	return err == nil
+}
+
 // row finds the one that a directive is of.
 func (l *Language) row(name string, args []word) (verb, error) {
 	rows := l.byName[name]
