@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
 	"quorate/internal/console"
@@ -42,6 +41,7 @@ type simOptions struct {
 	slack   time.Duration
 	step    bool
 	update  bool
+	exact   bool
 	// programs are the directors of --node NAME=PROGRAM
 	programs map[string]string
 }
@@ -90,6 +90,7 @@ func (c *cli) simRunCmd() *cobra.Command {
 		},
 	}
 	o.flags(cmd)
+	o.exactFlag(cmd)
 	cmd.Flags().BoolVar(&o.update, "update", false,
 		"record this run's output as the expected output, unless an assertion or invariant fails")
 	return cmd
@@ -133,7 +134,7 @@ func (c *cli) simRun(ctx context.Context, o simOptions, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := checkUpdate(o, files); err != nil {
+	if err := checkOutputFlags(o, files); err != nil {
 		return err
 	}
 	for _, target := range []string{o.html, o.svg, o.pcap} {
@@ -214,11 +215,15 @@ func (c *cli) simSay(r report.Result) {
 		return
 	}
 	line := fmt.Sprintf("%-4s %-26s %s", strings.ToUpper(string(r.Result)), r.Scenario, simFigures(r))
+	detail := r.Reason
 	if r.Result == report.Pass {
-		console.Say(c.Out, "%s\n", line)
-		return
+		if r.Warning == "" {
+			console.Say(c.Out, "%s\n", line)
+			return
+		}
+		detail = "warning: " + r.Warning
 	}
-	console.Say(c.Out, "%s\n     %s\n", line, strings.ReplaceAll(console.Clean(r.Reason), "\n", "\n     "))
+	console.Say(c.Out, "%s\n     %s\n", line, strings.ReplaceAll(console.Clean(detail), "\n", "\n     "))
 }
 
 func simFigures(r report.Result) string {
@@ -246,9 +251,12 @@ func (c *cli) simFinish(o simOptions, results []report.Result) error {
 			return err
 		}
 	}
-	count := map[report.Outcome]int{}
+	count, warned := map[report.Outcome]int{}, 0
 	for _, r := range results {
 		count[r.Result]++
+		if r.Warning != "" {
+			warned++
+		}
 	}
 	switch {
 	case c.Output != "table":
@@ -257,6 +265,9 @@ func (c *cli) simFinish(o simOptions, results []report.Result) error {
 	case len(results) > 1:
 		console.Say(c.Out, "%d passed, %d failed, %d skipped\n", count[report.Pass], count[report.Fail],
 			count[report.Skip])
+		if warned > 0 {
+			console.Say(c.Out, "warning: the output differs in %d of those that passed\n", warned)
+		}
 	}
 	if count[report.Fail] > 0 {
 		return console.ExitCode(1)
@@ -334,20 +345,7 @@ func (run *simRunner) play(show io.Writer, record bool, pause func()) (report.Re
 	case err != nil:
 		return r, console.Usagef("%v", err)
 	case !run.o.seedSet && len(run.o.programs) == 0:
-		// The lines of the file count as well, where it has any.
-		wrong = slices.DeleteFunc(wrong, func(m sim.Mismatch) bool { return m.Directive.Accepts(m.Got) })
-		if len(wrong) > 0 {
-			m := wrong[0]
-			r.Result = report.Fail
-			r.Reason = fmt.Sprintf("%s:%d: the output of %s differs\ngot:\n%sexpected:\n%s",
-				run.f.path, m.Directive.Line,
-				m.Directive.Text, m.Got, m.Directive.Expected)
-			run.differing = wrong
-			if run.f.onDisk {
-				r.Reason += "if the new output is right, record it: clusterctl sim run --update " +
-					shellescape.Quote(run.f.path)
-			}
-		}
+		run.compareOutput(&r, sc, wrong)
 	}
 	w := run.s.World()
 	if w == nil {
@@ -385,7 +383,7 @@ func writeFiles(o simOptions, pcap []byte, t sim.Timeline, name string, of int) 
 }
 
 func (c *cli) simVerifyCmd() *cobra.Command {
-	var o simOptions
+	o := simOptions{backend: "sim"}
 	cmd := &cobra.Command{
 		Use:   "verify FILE…",
 		Short: "run scenarios twice to check that they are deterministic",
@@ -393,6 +391,9 @@ func (c *cli) simVerifyCmd() *cobra.Command {
 			o.seedSet = cmd.Flags().Changed("seed")
 			files, err := c.simFiles(&o, args)
 			if err != nil {
+				return err
+			}
+			if err := checkOutputFlags(o, files); err != nil {
 				return err
 			}
 			var results []report.Result
@@ -428,5 +429,6 @@ func (c *cli) simVerifyCmd() *cobra.Command {
 	f.StringArrayVar(&o.conf, "conf", nil,
 		"verify the failure cases generated for the keepalived.conf in `FILE`")
 	f.StringVar(&o.junit, "junit", "", "write the results as JUnit XML to `FILE`")
+	o.exactFlag(cmd)
 	return cmd
 }

@@ -7,11 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"quorate/api"
 	"quorate/internal/console"
 	"quorate/netns-tests/scenarios"
-	"quorate/sim/report"
-	"quorate/sim/scenario"
 )
 
 // target is the file for one scenario's picture.
@@ -98,41 +95,4 @@ func builtIn() ([]scenarioFile, error) {
 		files = append(files, scenarioFile{name: strings.TrimSuffix(n, ".txt"), path: n, text: string(b)})
 	}
 	return files, nil
-}
-
-// checkUpdate refuses --update for a run whose output is not compared with a user's file.
-func checkUpdate(o simOptions, files []scenarioFile) error {
-	if !o.update {
-		return nil
-	}
-	if o.backend != "sim" || o.seedSet || len(o.nodes) > 0 || len(o.conf) > 0 {
-		return console.Usagef("--update cannot be combined with --backend, --seed, --node or --conf")
-	}
-	for _, f := range files {
-		if !f.onDisk {
-			return console.Usagef("--update: %s is a built-in scenario; give the path of a file", f.name)
-		}
-	}
-	return nil
-}
-
-// simUpdate writes the output of the differing steps into the scenario's file, and returns the
-// result that the run has with the updated file.
-func (c *cli) simUpdate(run *simRunner, r report.Result) (report.Result, error) {
-	outputs := map[int]string{}
-	for _, m := range run.differing {
-		outputs[m.Directive.Line] = m.Got
-	}
-	text, refused := scenario.Update(run.f.path, run.f.text, outputs)
-	if refused != nil {
-		r.Reason = "not updated: " + refused.Error()
-	} else {
-		if err := console.ReplaceFile(run.f.path, text); err != nil {
-			return r, err
-		}
-		console.Say(c.Err, "%s: updated the expected output of %s\n", console.Clean(run.f.path),
-			api.Plural(len(outputs), "step"))
-		r.Result, r.Reason = report.Pass, ""
-	}
-	return r, nil
 }

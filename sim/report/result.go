@@ -30,6 +30,8 @@ type Result struct {
 	Simulated float64          `json:"simulated_s"`
 	Wall      float64          `json:"wall_s"`
 	OutageMS  map[string]int64 `json:"outage_ms"` // longest time without an answer, by client
+	// Warning is set if the run passed, but its output differs from what the file records.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Outages converts durations to what Result holds.
@@ -57,6 +59,7 @@ type junitCase struct {
 	Time    string        `xml:"time,attr"`
 	Failure *junitMessage `xml:"failure,omitempty"`
 	Skipped *junitMessage `xml:"skipped,omitempty"`
+	Output  string        `xml:"system-out,omitempty"`
 }
 
 type junitMessage struct {
@@ -69,7 +72,8 @@ func JUnit(w io.Writer, results []Result) error {
 	suite := junitSuite{Name: "clusterctl sim", Tests: len(results)}
 	var wall float64
 	for _, r := range results {
-		c := junitCase{Name: r.Scenario, Class: "sim." + r.Backend, Time: fmt.Sprintf("%.3f", r.Wall)}
+		c := junitCase{Name: r.Scenario, Class: "sim." + r.Backend, Time: fmt.Sprintf("%.3f", r.Wall),
+			Output: r.Warning}
 		first, _, _ := strings.Cut(r.Reason, "\n")
 		switch r.Result {
 		case Fail:

@@ -3,6 +3,7 @@ package scenario
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -40,6 +41,11 @@ const Rule = "----"
 func (d Directive) verb() string {
 	verb, _, _ := strings.Cut(d.Text, " ")
 	return verb
+}
+
+// HasClaims reports whether the file has an expect or check step.
+func (f *File) HasClaims() bool {
+	return slices.ContainsFunc(f.Directives, func(d Directive) bool { return Step{Verb: d.verb()}.Claim() })
 }
 
 // Steps understands all directives, without a world to carry them out in.
