@@ -20,6 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"quorate/cluster"
+	"quorate/internal/testenv"
 	"quorate/node/host/generations"
 	"quorate/node/host/notify"
 	"quorate/node/host/supervisor"
@@ -187,7 +188,8 @@ func firstSuccess(tries ...error) error {
 // What docs/security.md says of who breaks into the cluster worker is so.
 func TestIntruder(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 || notify.InUserNamespace() {
+	testenv.NeedRoot(t)
+	if notify.InUserNamespace() {
 		t.Skip("only root can give a process another user")
 	}
 	doc, err := os.ReadFile("../docs/security.md")

@@ -55,6 +55,8 @@ var seconds = map[string]time.Duration{
 	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
 	"TestFromOneHostToThree": 90, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
+	"TestECMPConnections/sequence-frr": 100, "TestECMPHealth/cuts-bird": 80, "TestECMPShares/2-bird": 60,
+	"TestECMPWithoutSync/control-bird": 60, "TestECMPOwnerWithNAT/power-frr": 40,
 	"TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,
 	"TestManualWithIPVS/docs-quickstart.md": 45, "TestManualWithIPVS/docs-ipvs.md": 40,
 	"TestDifferentialOnIPVS/ipvs/power-loss/450ms": 40, "TestConnectionsSurvive": 35,
@@ -72,7 +74,7 @@ const (
 	// spareBelow is the CPU usage below which one more lab may start at each tick.
 	spareBelow = 0.75
 	// idleGuestTests is how many tests with idleGuests run at once.
-	idleGuestTests = 3
+	idleGuestTests = 4
 	// samplePeriod is the time that one line of the load report covers.
 	samplePeriod = 30 * time.Second
 )
@@ -234,7 +236,7 @@ func readCPUTime() (c cpuTime) {
 	for _, ticks := range f {
 		c.total += ticks
 	}
-	c.idle = f[3] + f[4]
+	c.idle = f[1] + f[3] + f[4] // background jobs are nice, and give way
 	return c
 }
 

@@ -91,7 +91,7 @@ func Missing(t testing.TB, reason string) {
 	if CI() {
 		t.Fatalf("%s; with CI=true that is a failure, not a skip", reason)
 	}
-	t.Skip(reason)
+	t.Skip(strings.Join(strings.Fields(reason), " ")) // the runner's summary shows one line
 }
 
 // CI reports whether unmet needs are failures.

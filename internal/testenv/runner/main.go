@@ -122,15 +122,15 @@ func runJobs(jobs []job) ([]*result, []phase, error) {
 	}
 	endPhase("compile")
 	var idle sync.WaitGroup
-	idle.Go(func() { runAll(tasks[background], runtime.GOMAXPROCS(0)) })
+	idle.Go(func() { runAll(tasks[background], max(1, runtime.GOMAXPROCS(0)/2)) })
 	runAll(tasks[wide], 1)
 	endPhase("wide")
 	runAll(tasks[shared], *width)
 	endPhase("shared")
-	idle.Wait()
-	endPhase("rest of background")
 	runAll(tasks[exclusive], 1)
 	endPhase("exclusive")
+	idle.Wait()
+	endPhase("rest of background")
 	return results, phases, nil
 }
 
@@ -159,7 +159,7 @@ func selectJobs(pkgs []pkg, withScripts bool) ([]job, error) {
 		return nil, fmt.Errorf("these packages have no tests in -tier %s: leave out the flag", *tierList)
 	}
 	if *beside != "" {
-		jobs = slices.Insert(jobs, 0, script("", *beside))
+		jobs = append(jobs, script("", *beside))
 	}
 	return jobs, nil
 }

@@ -21,11 +21,9 @@ const (
 	// wide jobs run many clusters at once, which lose their leaders if they starve. They run one at a
 	// time, before the shared jobs.
 	wide
-	// background jobs only compute. They get the CPU time that the wide and shared jobs leave.
+	// background jobs are scripts that only compute. They get the CPU time that all others leave.
 	background
-	// exclusive jobs measure time on real kernels, and run one at a time after all others. Idle
-	// priority would not protect them from background jobs: Linux divides CPU time between sessions
-	// first, and each guest is a session (see "autogroup" in sched(7)).
+	// exclusive jobs measure time on real kernels, and run one at a time after the shared jobs.
 	exclusive
 )
 
@@ -41,17 +39,14 @@ type rule struct {
 // rules are tried in order. They place a package's second run, after the base tier. Without a rule, it is
 // shared, belongs to the cluster tier, and has the race detector if the package is concurrent.
 var rules = []rule{
-	// Its guest would not stay at idle priority.
-	{"config/internal/importer", testenv.Cluster, shared, true},
-
 	// The detector would make the searches several times slower.
-	{"cmd/clusterlab/...", testenv.Cluster, background, true},
-	{"config/...", testenv.Cluster, background, true},
-	{"internal/compat/...", testenv.Cluster, background, true},
-	{"sim", testenv.Cluster, background, true},
-	{"sim/internal/...", testenv.Cluster, background, true},
-	{"sim/rehearsal/...", testenv.Cluster, background, true},
-	{"sim/swarm/...", testenv.Cluster, background, true},
+	{"cmd/clusterlab/...", testenv.Cluster, shared, true},
+	{"config/...", testenv.Cluster, shared, true},
+	{"internal/compat/...", testenv.Cluster, shared, true},
+	{"sim", testenv.Cluster, shared, true},
+	{"sim/internal/...", testenv.Cluster, shared, true},
+	{"sim/rehearsal/...", testenv.Cluster, shared, true},
+	{"sim/swarm/...", testenv.Cluster, shared, true},
 
 	// These test separately built programs, or run in User Mode Linux, where the detector cannot start.
 	{"deploy", testenv.Release, shared, true},
@@ -89,7 +84,7 @@ func script(tier testenv.Tier, command string) job {
 	return job{path: command, script: true, tier: tier, lane: background, budget: 10 * time.Minute}
 }
 
-// A timedTest asserts a speed that the race detector or idle priority makes impossible. It is left
+// A timedTest asserts a speed that the race detector or the load of other jobs makes impossible. It is left
 // out of its package's run, and runs in an exclusive job without the detector.
 type timedTest struct {
 	pattern string
@@ -179,7 +174,7 @@ func plan(pkgs []pkg, budgets map[string]time.Duration) (jobs []job, unused []ti
 				timed = append(timed, "^"+strings.ReplaceAll(regexp.QuoteMeta(t.name), "/", "$/^")+"$")
 			}
 		}
-		if (j.race || j.lane == background) && len(timed) > 0 {
+		if len(timed) > 0 {
 			j.skip = strings.Join(timed, "|")
 			jobs = append(jobs, job{path: p.path, tier: r.tier, lane: exclusive, run: j.skip, budget: defaultBudget})
 		}

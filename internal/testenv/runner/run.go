@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+	"syscall"
 	"time"
 
 	"quorate/internal/testenv"
@@ -64,15 +65,17 @@ func (j job) command(timeout time.Duration) *exec.Cmd {
 	}
 	cmd := goCommand(j.race, "test", append(args, "./"+j.path)...)
 	cmd.Env = append(cmd.Environ(), testenv.TierEnv+"="+string(j.tier))
-	if j.lane == background {
-		return atIdlePriority(cmd)
-	}
 	return cmd
 }
 
+// atIdlePriority gives a command only the CPU time that nothing else wants. Linux divides CPU time between
+// sessions first (see "autogroup" in sched(7)), and each guest is a session. So the command gets a session
+// with the lowest weight. Ctrl-C does not reach that session, so its shell ends it when the runner dies.
+// The nice value makes /proc/stat count the time separately, for the queue of netns-tests.
 func atIdlePriority(cmd *exec.Cmd) *exec.Cmd {
-	idle := exec.Command("chrt", append([]string{"--idle", "0"}, cmd.Args...)...)
-	idle.Env = cmd.Env
+	const script = `trap 'kill 0' HUP; { echo 19 >/proc/self/autogroup; } 2>/dev/null; nice -n19 chrt --idle 0 "$@" & wait $!`
+	idle := exec.Command("sh", append([]string{"-c", script, "sh"}, cmd.Args...)...)
+	idle.Env, idle.SysProcAttr = cmd.Env, &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGHUP}
 	return idle
 }
 

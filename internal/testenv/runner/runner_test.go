@@ -28,7 +28,7 @@ func TestPlan(t *testing.T) {
 		{path: "vrrp", tier: testenv.Cluster, budget: defaultBudget},
 		{path: "agent/internal/peers", tier: testenv.Cluster, lane: exclusive, run: "^TestFlood$", budget: defaultBudget},
 		{path: "agent/internal/peers", tier: testenv.Cluster, race: true, skip: "^TestFlood$", budget: defaultBudget},
-		{path: "config/internal/syntax", tier: testenv.Cluster, lane: background, budget: defaultBudget},
+		{path: "config/internal/syntax", tier: testenv.Cluster, budget: defaultBudget},
 		{path: "cluster/raftstore", tier: testenv.Cluster, lane: wide, race: true, budget: defaultBudget},
 		{path: "node/host/internal/fence", tier: testenv.Kernel, lane: exclusive, race: true, budget: defaultBudget},
 	}
