@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"quorate/api"
+	"quorate/internal/testenv"
 )
 
 // Three directors push different files at once: one takes effect, the others learn that they were
@@ -96,6 +97,7 @@ func TestPushOfAStaleFile(t *testing.T) {
 // Several people are root on one host: an old file of one undoes nothing of another in silence,
 // also if it was copied.
 func TestPushOfAnOldFileAsRoot(t *testing.T) {
+	testenv.NeedRoot(t)
 	t.Parallel()
 	_, ms := testCluster(t, 1)
 	n := 0

@@ -184,6 +184,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "407ea95e", tokens: true, rs: true, users: true},
 		{commit: "c5548a8c", tokens: true, rs: true, users: true},
 		{commit: "c58fca19", tokens: true, rs: true, users: true, large: true},
+		{commit: "25d85773", tokens: true, rs: true, users: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()

@@ -120,6 +120,7 @@ func TestJournalSurvives(t *testing.T) {
 
 // A full disk costs nothing but the time until there is room again.
 func TestJournalOnAFullDisk(t *testing.T) {
+	testenv.NeedRoot(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("journal", dir, "tmpfs", 0, "size=16k"); err != nil {
 		testenv.Missing(t, "needs to mount a tmpfs: "+err.Error())

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"flag"
 	"fmt"
@@ -87,6 +88,14 @@ type director struct {
 
 func setup(e *testscript.Env) error {
 	l := &workers{t: e.T().(testing.TB), running: map[string]*director{}}
+	// Before the first command, because a skip in the middle would wait for those in the background.
+	script, err := os.ReadFile(filepath.Join("testdata/script", filepath.Base(l.t.Name())+".txt"))
+	if err != nil {
+		return err
+	}
+	if bytes.Contains(script, []byte("\nstart ")) {
+		testenv.Slow(l.t)
+	}
 	e.Values[key{}] = l
 	for i := 1; i <= 4; i++ {
 		// IP addresses of their own: a port of 127.0.0.1 found free may be taken before it is
@@ -113,7 +122,6 @@ func setup(e *testscript.Env) error {
 
 func cmdStart(ts *testscript.TestScript, _ bool, args []string) {
 	l := ts.Value(key{}).(*workers)
-	testenv.Slow(l.t)
 	name := args[0]
 	ctx, cancel := context.WithCancel(context.Background())
 	vrrp := newWorker("vrrp")

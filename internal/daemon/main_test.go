@@ -18,6 +18,7 @@ import (
 	"quorate/api"
 	"quorate/internal/buildinfo"
 	"quorate/internal/control"
+	"quorate/internal/testenv"
 	"quorate/node"
 )
 
@@ -94,11 +95,25 @@ func TestMayHave(t *testing.T) {
 	}
 }
 
+type testKey struct{}
+
 // TestScripts runs clusterd as an administrator or a unit file does, as far as that needs no
 // network of its own.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",
+		Setup: func(e *testscript.Env) error {
+			e.Values[testKey{}] = e.T()
+			return nil
+		},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			// need-root [PROGRAM...]
+			"need-root": func(ts *testscript.TestScript, _ bool, programs []string) {
+				t := ts.Value(testKey{}).(testing.TB)
+				testenv.NeedRoot(t)
+				testenv.Need(t, programs...)
+			},
+		},
 		Condition: func(cond string) (bool, error) {
 			return cond == "root" && os.Geteuid() == 0, nil
 		},

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"quorate/internal/poll"
 )
 
@@ -62,7 +64,7 @@ func (d Director) CtlTo(ctx context.Context, stdout, stderr io.Writer, args ...s
 		err = &ExitError{code, said.String()}
 	}
 	if err != nil {
-		err = fmt.Errorf("on %s: clusterctl %s: %w", d.Name, strings.Join(args, " "), err)
+		err = fmt.Errorf("on %s: clusterctl %v: %w", d.Name, shellescape.QuoteCommand(args), err)
 	}
 	return code, err
 }

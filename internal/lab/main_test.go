@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"quorate/internal/lab"
@@ -46,7 +45,7 @@ type site struct {
 func newSite(t *testing.T, hosts ...string) *site {
 	t.Helper()
 	if blocked != nil {
-		testenv.Missing(t, strings.ReplaceAll(blocked.Error(), "\n", "; "))
+		testenv.Missing(t, blocked.Error())
 	}
 	t.Parallel()
 	s := &site{T: t}

@@ -9,12 +9,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/testenv"
 	"quorate/ipvs/kernel"
 )
 
 // TestOpenWithoutIPVS runs where the kernel has no IPVS and cannot load it, which Open must tell.
 // Elsewhere it must not run: Open would load a module into the kernel of whoever runs the tests.
 func TestOpenWithoutIPVS(t *testing.T) {
+	testenv.Slow(t) // most contributors' kernels have IPVS
 	if hostHasIPVS(t) {
 		t.Skip("this host's kernel has IPVS; what Open does with it is tested in sim/uml")
 	}

@@ -23,10 +23,24 @@ import (
 	"github.com/google/gopacket/pcapgo"
 
 	"quorate/internal/poll"
+	"quorate/internal/testenv"
 )
+
+// blocked is why this host allows no namespaces.
+var blocked *BlockedError
+
+func needNamespaces(t *testing.T) {
+	t.Helper()
+	if blocked != nil {
+		testenv.Missing(t, blocked.Error())
+	}
+}
 
 func TestMain(m *testing.M) {
 	inside, status, err := Enter(context.Background(), EnterOptions{})
+	if errors.As(err, &blocked) {
+		os.Exit(m.Run())
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -40,6 +54,7 @@ func TestMain(m *testing.M) {
 // newLab opens a lab with hosts h1, h2, … at 10.9.0.1, .2, …
 func newLab(t *testing.T, hosts int) (*Lab, []*Host) {
 	t.Helper()
+	needNamespaces(t)
 	began := time.Now()
 	lab, err := New(Options{})
 	if err != nil {
@@ -401,6 +416,7 @@ func helper(t *testing.T, uid uint32, what string) *exec.Cmd {
 
 // Enter works for root and for a user without any right, and hands back the exit status.
 func TestEnter(t *testing.T) {
+	needNamespaces(t)
 	users := []uint32{0}
 	if b, err := os.ReadFile("/proc/self/uid_map"); err == nil && strings.Contains(string(b), "4294967295") {
 		users = append(users, 65534)
@@ -422,6 +438,7 @@ func TestEnter(t *testing.T) {
 
 // However the outer process ends, nothing that ran inside stays.
 func TestEnterLeavesNothing(t *testing.T) {
+	needNamespaces(t)
 	for i, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		mark := strconv.Itoa(77000000 + i)
 		cmd := helper(t, 0, "hang")
