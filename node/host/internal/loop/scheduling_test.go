@@ -89,11 +89,15 @@ func TestScheduling(t *testing.T) {
 	defer l.cancel()
 	l.Schedule(limited, spawner.Tid)
 	defer func() { _ = limitRealTime(0) }()
-	for end := time.Now().Add(5 * time.Second); len(l.inbox) == 0 && time.Now().Before(end); {
+	// The limit counts CPU time, and so does this loop: CPU 0 may be busy with other real-time work.
+	for end := testenv.CPUTime(t) + 5*time.Second; len(l.inbox) == 0 && testenv.CPUTime(t) < end; {
 		runtime.Gosched()
 	}
 	if len(l.inbox) == 0 {
-		t.Fatalf("no warning\n%s", log)
+		var limit unix.Rlimit
+		hosttest.Must(t, unix.Getrlimit(unix.RLIMIT_RTTIME, &limit))
+		// The kernel adds a second to the limit with each signal.
+		t.Fatalf("no warning, and the kernel has sent SIGXCPU %d times\n%s", limit.Cur/1e6, log)
 	}
 	l.input(<-l.inbox)
 	if rr, _, _ := places(); rr != 0 ||
