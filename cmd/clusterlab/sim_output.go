@@ -66,7 +66,7 @@ func (run *simRunner) compareOutput(r *report.Result, sc *scenario.File, wrong [
 	if more := len(run.differing) - 1; more > 0 {
 		r.Warning += ", as does that of " + api.Plural(more, "later step")
 	}
-	r.Warning += "\nto see the difference: clusterctl sim run -q --exact " + shellescape.Quote(run.f.path)
+	r.Warning += "\nto see the first difference: clusterctl sim run -q --exact " + shellescape.Quote(run.f.path)
 	if advice != "" {
 		r.Warning += "\n" + advice
 	}
