@@ -79,8 +79,9 @@ ip address add fd02::` + last + `/64 dev eth0`
 	case 'd':
 		text += forwards
 		if f.loss > 0 {
-			text += fmt.Sprintf("\niptables-legacy -A INPUT -s 192.168.2.208/29 ! -p 112 -m statistic --mode random "+
-				"--probability %.2f -j DROP", float64(f.loss)/100)
+			// Only on the wire: a kernel's reports to its own daemon, over lo, have the same source address.
+			text += fmt.Sprintf("\niptables-legacy -A INPUT -i eth0 -s 192.168.2.208/29 ! -p 112 -m statistic "+
+				"--mode random --probability %.2f -j DROP", float64(f.loss)/100)
 		}
 	case 'r':
 		text += serves
@@ -107,13 +108,19 @@ func newFarm(t *testing.T) *farm {
 func (f *farm) hold(ctx context.Context, each int) {
 	f.Helper()
 	for _, k := range kinds {
+		client := f.clientOf(netip.MustParseAddrPort(k.addr))
+		// A bound socket gets a port of its own. Otherwise connections to two NAT services could share one, and
+		// the real server would take them for the same connection.
+		if client.To.Addr().Is4() {
+			client.From = []netip.Addr{client.Host.Addr()}
+		}
 		for n := range each {
 			c := keptConn{kind: k.name, talk: n%2 == 0}
 			f.eventually(20*time.Second, "a connection to "+k.addr, func() string { // the kernel may not have all services yet
 				ctx, cancel := context.WithTimeout(f.ctx, 3*time.Second)
 				defer cancel()
 				var err error
-				if c.Conn, err = f.clientOf(netip.MustParseAddrPort(k.addr)).Open(ctx); err != nil {
+				if c.Conn, err = client.Open(ctx); err != nil {
 					return err.Error()
 				}
 				return ""

@@ -36,10 +36,11 @@ vrrp_instance VI_1 {
 
 // ownerFault is what happens to an owner.
 type ownerFault struct {
-	what   string
-	strike func(w *world, host string) (mend func())
-	stays  bool // the watchdog mends it before others take over
-	alone  bool // keepalived's watchdog mends it as well
+	what        string
+	strike      func(w *world, host string) (mend func())
+	stays       bool // the watchdog mends it before others take over
+	staysIfSlow bool // it does so with advert_int 1
+	alone       bool // keepalived's watchdog mends it as well
 }
 
 var ownerFaults = []ownerFault{
@@ -47,7 +48,7 @@ var ownerFaults = []ownerFault{
 		w.signal(killSignal, w.electing(host))
 		return func() { w.anew(host) }
 	}},
-	{what: "worker stopped", strike: func(w *world, host string) func() {
+	{what: "worker stopped", staysIfSlow: true, strike: func(w *world, host string) func() {
 		pid := w.electing(host)
 		w.signal(syscall.SIGSTOP, pid)
 		return func() { // ours is killed by its watchdog, unless this is sooner
@@ -149,6 +150,7 @@ func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
 	}
 	time.Sleep(time.Second)
 	for _, f := range faults {
+		f.stays = f.stays || f.staysIfSlow && interval == "1"
 		round := func() error {
 			was := []string{ours.owner(), theirs.owner()}
 			began := time.Now()
@@ -158,6 +160,8 @@ func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
 			time.Sleep(200 * time.Millisecond)
 			if !f.stays {
 				ours.fenced(was[0], began)
+			} else if now := ours.owner(); now != was[0] && interval == "1" {
+				t.Errorf("%s: the VIP moved from %s to %s", f.what, was[0], now)
 			}
 			mended := time.Now()
 			for _, again := range mend {
