@@ -75,12 +75,12 @@ func TestLargeWritesKeepTheLeader(t *testing.T) {
 }
 
 // TestLargeSnapshot: a new member gets a state that is larger than any single message, while the
-// others write and keep their leader. In a soak it is one above half a gigabyte.
+// others write and keep their leader. In a soak it nearly fills the store.
 func TestLargeSnapshot(t *testing.T) {
 	slow(t)
 	values, size := 20, 1<<20
 	if os.Getenv("QUORATE_SOAK") != "" {
-		values, size = 40, 15<<20
+		values, size = cluster.MaxBytes/(15<<20), 15<<20
 	}
 	l := newLab(t)
 	l.cfg = func(c *Config) {
