@@ -450,7 +450,10 @@ func TestWhatRealKernelsCannotPlay(t *testing.T) {
 			t.Errorf("%s is skipped", name)
 		}
 	}
-	if len(skipped) > 21 {
+	if !slices.Contains(skipped, "killed-daemon-unfenced") {
+		t.Error("namespaces would play killed-daemon-unfenced with a fence")
+	}
+	if len(skipped) > 22 {
 		t.Errorf("%d scenarios are skipped: %v", len(skipped), skipped)
 	}
 }

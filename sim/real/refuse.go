@@ -40,6 +40,10 @@ func (s *session) refuse(f *scenario.File, guests bool) error {
 // cannot says why a directive cannot be played.
 func (s *session) cannot(step scenario.Step, guests bool) string {
 	switch a := step.Args.(type) {
+	case scenario.World:
+		if len(a.Unfenced) > 0 && !guests {
+			return "unfenced= needs --backend sim or uml: network namespaces share this machine's nftables support"
+		}
 	case scenario.Conf:
 		if step.Verb == "stage" {
 			return stagedAlone
