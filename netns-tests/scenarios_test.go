@@ -225,7 +225,7 @@ func TestGuestDies(t *testing.T) {
 	testenv.NeedUML(t)
 	sc, err := scenario.Parse("dies",
 		"world nodes=(d1,d2)\n----\n\nconf d1 d2\nvrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n @d1 priority 150\n @d2 priority 100\n"+
-			" virtual_ipaddress {\n 10.0.0.100\n }\n}\n----\n\nrun 600s\n----\n\nstop d1\n----\n\nrun 5s\n----\n")
+			" virtual_ipaddress {\n 10.0.0.100\n }\n}\n----\n\nrun 120s\n----\n\nstop d1\n----\n\nrun 5s\n----\n")
 	if err != nil {
 		t.Fatal(err)
 	}
