@@ -215,6 +215,23 @@ func (p *past) livedOn(name string, t node.Entry) bool {
 // different times.
 const passingSpan = 2 * time.Second
 
+// crossingSpan is how long after one backup's takeover another may take over without having missed an
+// advert. It covers the delay of the first advert on a busy host, and a small clock difference.
+const crossingSpan = 250 * time.Millisecond
+
+// crossed reports whether the takeover states[k] raced with one just before it, whose director was
+// still MASTER when the later one yielded in states[end].
+func crossed(states []node.Entry, k, end int) bool {
+	for i := k - 1; i >= 0 && states[k].Time.Sub(states[i].Time) < crossingSpan; i-- {
+		first := states[i]
+		if first.To == "MASTER" && first.Node != states[k].Node && !slices.ContainsFunc(states[i:end],
+			func(o node.Entry) bool { return o.Node == first.Node && o.From == "MASTER" }) {
+			return true
+		}
+	}
+	return false
+}
+
 // withoutPassing leaves out owners that only were there for a moment, on the way from one owner to
 // another. passing are their takeovers. An owner that an operator moved the VIP away from is kept.
 func withoutPassing(states, all []node.Entry) (kept, passing []node.Entry) {
@@ -242,7 +259,7 @@ func withoutPassing(states, all []node.Entry) (kept, passing []node.Entry) {
 			return o.Trigger == overrideTrigger && o.Event == node.EventVRRPPriority &&
 				o.Instance == e.Instance && o.Time.After(e.Time) && !o.Time.After(states[end].Time)
 		})
-		if earlier && next && !overridden {
+		if (earlier && next || crossed(states, k, end)) && !overridden {
 			gone[k], gone[end], passing = true, true, append(passing, e)
 		}
 	}

@@ -12,7 +12,10 @@ import (
 	"quorate/node"
 )
 
-const stall = "a stall"
+const (
+	stall       = "a stall"
+	lostAdverts = "lost adverts"
+)
 
 // suspects are what an operator thinks of when an address has moved, and what the journals have of
 // each if it was so.
@@ -29,7 +32,7 @@ var suspects = []struct {
 		return e.Reason == "stall" || e.Event == node.EventWorkerDied || e.Event == node.EventVRRPLapse ||
 			strings.Contains(e.Detail, "stalled") || strings.Contains(e.Detail, "stood still") // older versions
 	}},
-	{"lost adverts", func(e node.Entry) bool {
+	{lostAdverts, func(e node.Entry) bool {
 		return e.To == "MASTER" && e.Reason == "master-down" || e.Reason == "mute" ||
 			e.Event == node.EventVRRPFiltered || e.Event == node.EventVRRPMute ||
 			e.Event == node.EventVRRPDeaf
@@ -70,6 +73,9 @@ func (s *Story) exclude(ev *api.Events, t node.Entry) {
 	for _, x := range suspects {
 		if s.Root != nil && x.is(*s.Root) || x.name == stall && s.mayHaveStalled(ev, owners, began) {
 			continue
+		}
+		if x.name == lostAdverts && s.Stayed != "" {
+			continue // a second owner may have missed the adverts of the first
 		}
 		if !slices.ContainsFunc(ev.Entries, func(e node.Entry) bool {
 			return slices.Contains(owners, e.Node) && !e.Time.Before(began) &&
