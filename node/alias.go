@@ -171,6 +171,11 @@ const (
 	EventWorkerRoot         = event.EventWorkerRoot
 )
 
+// EventKinds calls [event.Kinds].
+func EventKinds() []EventKind {
+	return event.Kinds()
+}
+
 // PolicyLine calls [event.PolicyLine].
 func PolicyLine(why string) string {
 	return event.PolicyLine(why)

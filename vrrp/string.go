@@ -48,6 +48,14 @@ var reasonNames = []string{
 // String returns a stable word, the same in logs, API, metrics and golden files.
 func (r Reason) String() string { return enumName(reasonNames, "Reason", uint8(r)) }
 
+// Reasons returns every reason for a transition, in order.
+func Reasons() (all []Reason) {
+	for r := ReasonStartup; int(r) < len(reasonNames); r++ {
+		all = append(all, r)
+	}
+	return all
+}
+
 var authTypeNames = []string{
 	AuthNone: "none",
 	AuthPass: "pass",

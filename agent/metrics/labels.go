@@ -4,7 +4,7 @@ import "maps"
 
 // Prometheus cannot see the step from an absent series to 1, so increase() and rate() would miss the
 // first event. Every counter is therefore exported from 0, for all label values in this file and in
-// eventkinds.go. labels_test.go compares these lists with the code that produces the values.
+// node.EventKinds. labels_test.go compares these lists with the code that produces the values.
 
 // transitionReasons are the reasons for which an instance can enter each state.
 var transitionReasons = map[string][]string{

@@ -103,7 +103,7 @@ func (s *samples) node() {
 	for k, many := range wrong {
 		s.add("quorate_condition", float64(many), k[0], k[1])
 	}
-	for kind, many := range withZeros(s.Events, eventKinds) {
+	for kind, many := range withZeros(s.Events, node.EventKinds()) {
 		s.add("quorate_events_total", float64(many), string(kind))
 	}
 	for kind, many := range withZeros(n.Repairs, repairKinds) {

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"quorate/api"
 	"quorate/internal/console"
 	"quorate/sim"
 	"quorate/sim/rehearsal"
@@ -148,18 +150,36 @@ func (c *cli) simRun(ctx context.Context, o simOptions, args []string) error {
 	if _, o.programs, err = nodePrograms(o); err != nil {
 		return err
 	}
-	var results []report.Result
-	for _, f := range files {
+	results, errs := make([]report.Result, len(files)), make([]error, len(files))
+	for i, f := range files {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		r, err := c.simPlay(o, f, len(files))
-		if err != nil {
-			return err
-		}
-		results = append(results, r)
+		results[i], errs[i] = c.simPlay(o, f, len(files))
 	}
-	return c.simFinish(o, results)
+	return c.simConclude(o, files, results, errs)
+}
+
+// simConclude ends a run in which some scenarios may have been invalid. Those count as failed in the
+// summary and the JUnit report, and decide the exit status.
+func (c *cli) simConclude(o simOptions, files []scenarioFile, results []report.Result, errs []error) error {
+	var invalid []string
+	var first error
+	for i, err := range errs {
+		if err != nil {
+			results[i] = report.Result{Scenario: files[i].name, Backend: o.backend, Result: report.Fail,
+				Reason: err.Error()}
+			invalid, first = append(invalid, err.Error()), cmp.Or(first, err)
+		}
+	}
+	if first != nil && (len(o.conf) > 0 || errors.Is(first, context.Canceled)) {
+		return first
+	}
+	err := c.simFinish(o, results)
+	if len(invalid) > 1 {
+		return &api.Error{Code: api.AsError(first).Code, Message: strings.Join(invalid, "\n")}
+	}
+	return cmp.Or(first, err)
 }
 
 // simPlay plays one scenario in virtual time.

@@ -89,10 +89,7 @@ func (c *cli) simAtOnce(ctx context.Context, o simOptions, files []scenarioFile,
 		})
 	}
 	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	return c.simFinish(o, results)
+	return c.simConclude(o, files, results, errs)
 }
 
 // nodePrograms reads --node NODE=PROGRAM, and with --conf the names of directors.

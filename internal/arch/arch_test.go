@@ -94,7 +94,7 @@ var layer = map[string][]string{
 	"internal/routerlab": {"sim/netns"},
 	"node/host/speaker":  {"node/host/supervisor", "node/announce"},
 	"sim/wire":           {},
-	"sim/scenario":       {"internal/textfile", "sim/wire"},
+	"sim/scenario":       {"internal/textfile", "sim/wire", "node", "vrrp"},
 	"sim": {"node/announce", "checker", "cluster", "cluster/flows", "cluster/holder", "cluster/replica",
 		"cluster/rollout", "config", "ipvs", "ipvs/connsync", "ipvs/ipvstest", "node", "node/directors",
 		"node/netstate", "sim/scenario", "sim/wire", "vrrp"},

@@ -264,9 +264,9 @@ func claimVerbs() []verb {
 		claim("checks how often an event was reported or a notify script ran since the last fault",
 			func(e *Event) []arg {
 				return []arg{
-					oneOf(key("event", text("vrrp.master", &e.Event)),
-						key("notify", text("MASTER", &e.Notify))),
-					onNode(&e.Node), opt(key("reason", text("R", &e.Reason))), howOften(&e.Counts),
+					oneOf(key("event", eventName(&e.Event)),
+						key("notify", notifyName(&e.Notify))),
+					onNode(&e.Node), opt(key("reason", reasonName(&e.Reason))), howOften(&e.Counts),
 					since(&e.Within, "3s"),
 				}
 			},
@@ -275,7 +275,7 @@ func claimVerbs() []verb {
 			"the director's start",
 			func(r *Rejected) []arg {
 				return []arg{
-					key("rejected", text("auth", &r.Reason)), key("node", text("d1", &r.Node)),
+					key("rejected", rejectName(&r.Reason)), key("node", text("d1", &r.Node)),
 					howOften(&r.Counts),
 				}
 			},
