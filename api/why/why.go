@@ -160,12 +160,18 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 	default:
 		s.Because = t.Node + ": " + Sentence(t)
 	}
-	if t.To == "MASTER" && left != nil && old == t.Node && !GaveWay(*left) && heardOwner(t) == "" {
+	if t.To == "MASTER" && left != nil && !GaveWay(*left) && heardOwner(t) == "" &&
+		(old == t.Node || len(ev.Silent) == 0 && t.Time.Sub(left.Time) > api.MoveSpan) {
 		what := "the VIP had no owner for"
 		if left.Event == node.EventVRRPStop && stopReason(es, *left) != daemonStopped {
 			what = "the instance had no owner for" // another instance or BGP may have served the VIP
 		}
 		s.Because += fmt.Sprintf("; %s %v", what, t.Time.Sub(left.Time).Round(100*time.Millisecond))
+	}
+	for _, e := range p.passing {
+		if t.To == "MASTER" && e.Node != t.Node && e.Time.Sub(t.Time).Abs() < passingSpan {
+			s.Because += "; " + e.Node + " was briefly MASTER during the move"
+		}
 	}
 	if unknown {
 		s.Because += "; the previous owner is unknown, because events from " + missing(ev, "") + " are missing"

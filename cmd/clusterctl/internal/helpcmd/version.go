@@ -22,7 +22,7 @@ Directors of different versions can run in one cluster. Features that need a
 newer schema are refused until the last director is upgraded. Once the cluster
 uses the newer schema, a host that supports only an older one cannot join.
 
-"clusterctl status" shows the version of each director. See
+"clusterctl member list" shows each director's version. See
 docs/compatibility.md for upgrade paths.`,
 		Args: console.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
