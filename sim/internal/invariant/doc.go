@@ -22,7 +22,7 @@
 //     advert_int + skew + network delay. If clusterd is not running on the old owner, the limit does not
 //     apply until that host receives the new owner's gratuitous ARP.
 //   - S2: With takeover quorum, a VIP never has two owners, even in a partition. S2 does not apply while no
-//     director can get a lease.
+//     director can get a lease, or for 3 s afterwards.
 //   - S3: The store has a single log, and one leader per term. Each log entry is applied once, after a
 //     majority has synced it to disk. Acknowledged writes are never lost or missing from later reads. No
 //     store shuts itself down, and no director returns to an older generation.

@@ -155,6 +155,14 @@ func rivals(vip netip.Addr, a, b *Host) bool {
 
 // Look must be called whenever ownership or connectivity may have changed.
 func (j *Checker) Look() {
+	for _, h := range j.hosts {
+		if !h.Director {
+			continue
+		}
+		if _, unavailable := h.Leases(); unavailable {
+			h.leaselessUntil = j.world.Now() + afterOutage
+		}
+	}
 	if len(j.conns.group) > 0 && !mesh(j.conns.group) {
 		j.conns.changedAt = j.world.Now()
 	}
@@ -252,6 +260,10 @@ func (j *Checker) bound(vip netip.Addr, a, b *Host) time.Duration {
 	return longest + 2*j.world.MaxDelay() + processing
 }
 
+// afterOutage is how long a VIP that was taken without a lease may have two owners once leases are granted
+// again (docs/split-brain.md). A killed daemon no longer knows that it had none.
+const afterOutage = 3 * time.Second
+
 // checkLease checks S2 for a new pair. The configuration may leave a VIP to plain VRRP while leases
 // are unavailable.
 func (j *Checker) checkLease(p pair) {
@@ -265,7 +277,7 @@ func (j *Checker) checkLease(p pair) {
 			return
 		}
 		name := conf.Instances[i].Name
-		_, unavailable := h.Leases()
+		unavailable := j.world.Now() < h.leaselessUntil
 		if !conf.Cluster.Leases(name) || unavailable && conf.Cluster.LeaseLost(name) == config.WithoutQuorumVRRP {
 			return
 		}

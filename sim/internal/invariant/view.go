@@ -93,6 +93,8 @@ type Host struct {
 	order    *order    // of the current or last process
 	services *Services // nil without a checker worker
 	routed   routedHost
+
+	leaselessUntil time.Duration // see afterOutage
 }
 
 // Describe summarizes the host's state.
