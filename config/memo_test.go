@@ -111,10 +111,10 @@ func TestMemo(t *testing.T) {
 					want.Programs())
 			}
 			for _, id := range []string{"d1", "d2"} {
-				full, _ := Parse("k", src, Options{ConfigID: id, NoServices: true})
+				full, should := Parse("k", src, Options{ConfigID: id, NoServices: true})
 				outline, ds := Parse("k", src, Options{ConfigID: id, Outline: true, Memo: outlines})
-				if full.services, outline.services = (programs{}), (programs{}); ds.HasErrors() ||
-					!reflect.DeepEqual(outline, full) {
+				if full.services, outline.services = (programs{}), (programs{}); ds.HasErrors() != should.HasErrors() ||
+					!reflect.DeepEqual(outline, full) { // a misplaced @d2 line is an error for d2 alone
 					t.Fatalf("seed %d: the outline for %s differs: %s\n%s", seed, id, ds.Text(src), numbered(src["k"]))
 				}
 			}
