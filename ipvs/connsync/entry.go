@@ -222,6 +222,9 @@ func (e Entry) Virtual() netip.AddrPort { return e.address(1) }
 // Server is the real server.
 func (e Entry) Server() netip.AddrPort { return e.address(2) }
 
+// SetServerPort changes the port of the real server.
+func (e Entry) SetServerPort(port uint16) { binary.BigEndian.PutUint16(e[offClientPort+4:], port) }
+
 // Opens says that the client has still to answer before the connection is one.
 func (e Entry) Opens() bool {
 	return !e.IsTemplate() && e[1] == protocolTCP && (e.State() == 2 || e.State() == 3) // SYN_SENT, SYN_RECV

@@ -21,6 +21,7 @@ type FlowServices struct {
 type flowService struct {
 	servers     []flowServer // sorted by address; nil: there is no such service
 	persistence uint32       // seconds
+	port        uint16       // 0 for a firewall mark or all ports
 }
 
 type flowServer struct {
@@ -47,7 +48,7 @@ func NewFlowServices(n int, at func(k int) (*config.VirtualServer, []ipvs.Servic
 		}
 		slices.SortStableFunc(servers, func(a, b flowServer) int { return a.addr.Compare(b.addr) })
 		for _, s := range frontends {
-			f.byKey[s.Key] = flowService{servers, uint32(s.Persistence / time.Second)}
+			f.byKey[s.Key] = flowService{servers, uint32(s.Persistence / time.Second), s.Port}
 			if s.FWMark != 0 {
 				f.marks = append(f.marks, s.Key)
 			}
@@ -63,8 +64,12 @@ func (f *FlowServices) Len() int { return len(f.byKey) }
 // reports false if the service is unknown or lacks the real server, so a peer cannot direct clients
 // elsewhere.
 func (f *FlowServices) Complete(e connsync.Entry) bool {
-	if v := f.find(e); v.servers != nil {
-		return v.complete(e)
+	v := f.find(e)
+	if v.complete(e) {
+		return true
+	}
+	if v.servers != nil && v.port == e.Virtual().Port() {
+		return false
 	}
 	for _, k := range f.marks {
 		if e.Mark() == 0 && k.Addr.Is6() == e.Is6() && f.byKey[k].complete(e) {
@@ -75,12 +80,24 @@ func (f *FlowServices) Complete(e connsync.Entry) bool {
 	return false
 }
 
-// Renew raises a template's timeout to its service's persistence_timeout, and reports whether it was
-// lower. The kernel keeps using the timeout that a synced template came with, which may have been only its
-// remaining time.
+// Bind is Complete for an entry that goes to the kernel. The kernel reports the template of a firewall
+// mark without a server port. With NAT it binds, and so uses, a synced template only if that has the port.
+func (f *FlowServices) Bind(e connsync.Entry) bool {
+	if !f.Complete(e) {
+		return false
+	}
+	if r, ok := f.find(e).server(e); ok && e.Protocol() == 0 && r.forward == forwardFlags[ipvs.NAT] {
+		e.SetServerPort(r.port)
+	}
+	return true
+}
+
+// Renew sets a template's timeout to its service's persistence_timeout, and reports whether it differed.
+// The kernel keeps using the timeout that a synced template came with, which is its remaining time plus
+// a margin.
 func (f *FlowServices) Renew(e connsync.Entry) bool {
 	full := f.find(e).persistence
-	if e.Timeout() >= full {
+	if full == 0 || e.Timeout() == full {
 		return false
 	}
 	e.SetTimeout(full)
@@ -88,25 +105,52 @@ func (f *FlowServices) Renew(e connsync.Entry) bool {
 }
 
 func (v flowService) complete(e connsync.Entry) bool {
-	addr := e.Server().Addr()
-	k, _ := slices.BinarySearchFunc(v.servers, addr, func(r flowServer, a netip.Addr) int { return r.addr.Compare(a) })
-	for ; k < len(v.servers) && v.servers[k].addr == addr; k++ {
-		if v.servers[k].matchesPort(e) {
-			e.SetForward(v.servers[k].forward)
-			return true
+	r, ok := v.server(e)
+	if !ok {
+		return false
+	}
+	e.SetForward(r.forward)
+	if e.Protocol() == 0 { // undoes Bind, so that all directors report a template alike
+		e.SetServerPort(0)
+	}
+	return true
+}
+
+// server returns the real server of an entry. One with the entry's port is preferred.
+func (v flowService) server(e connsync.Entry) (r flowServer, ok bool) {
+	to := e.Server()
+	k, _ := slices.BinarySearchFunc(v.servers, to.Addr(),
+		func(r flowServer, a netip.Addr) int { return r.addr.Compare(a) })
+	for ; k < len(v.servers) && v.servers[k].addr == to.Addr(); k++ {
+		if v.servers[k].port == to.Port() {
+			return v.servers[k], true
+		}
+		if !ok && v.allowsOtherPort(v.servers[k], e) {
+			r, ok = v.servers[k], true
 		}
 	}
-	return false
+	return r, ok
 }
 
 // forwardFlags has the kernel's numbers for the forwarding methods (include/uapi/linux/ip_vs.h).
 var forwardFlags = map[ipvs.Forward]connsync.Flags{ipvs.NAT: 0, ipvs.Tunnel: 2, ipvs.Direct: 3}
 
-// matchesPort allows for services on port 0: their connections keep the client's destination port, and
-// their templates have none.
-func (r flowServer) matchesPort(e connsync.Entry) bool {
-	port := e.Server().Port()
-	return port == r.port || port == e.Virtual().Port() && r.port == 0 || port == 0 && e.IsTemplate()
+const (
+	protocolTCP = 6
+	ftpData     = 20
+	ftpControl  = 21
+	// unprivileged is the first port that the kernel takes for passive FTP data.
+	unprivileged = 1024
+)
+
+// allowsOtherPort reports whether the kernel can give an entry another port than that of its real server.
+// A template may have none. Without NAT, or in a service with several ports, a connection may keep the port
+// that the client dialled. Active FTP uses the port below the server's.
+func (v flowService) allowsOtherPort(r flowServer, e connsync.Entry) bool {
+	port, dialled := e.Server().Port(), e.Virtual().Port()
+	return port == 0 && e.IsTemplate() ||
+		port == dialled && (r.port == 0 || dialled != v.port || r.forward != forwardFlags[ipvs.NAT]) ||
+		v.port == ftpControl && dialled == ftpData && port == r.port-1
 }
 
 // find looks up the service as the kernel does (ip_vs_service_find).
@@ -124,6 +168,12 @@ func (f *FlowServices) find(e connsync.Entry) flowService {
 	k := ipvs.Key{Protocol: ipvs.Protocol(e.Protocol()), Addr: to.Addr(), Port: to.Port()}
 	if v := f.byKey[k]; v.servers != nil {
 		return v
+	}
+	if port := to.Port(); e.Protocol() == protocolTCP && (port == ftpData || port >= unprivileged || port == 0) {
+		k.Port = ftpControl // the template of an FTP service has port 0
+		if v := f.byKey[k]; v.servers != nil {
+			return v
+		}
 	}
 	k.Port = 0
 	return f.byKey[k]
