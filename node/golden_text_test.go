@@ -247,6 +247,9 @@ func (d *director) text(a Action) []string {
 		if !d.tuned {
 			return nil
 		}
+		if a.KeepConnections {
+			return []string{"keep the connections of removed services"}
+		}
 		if a.Restore {
 			return []string{"restore IPVS settings"}
 		}

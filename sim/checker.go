@@ -150,6 +150,9 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 			d.sharing.feed(flows.Programmed{VIPs: a.VIPs})
 		}
 	case node.TuneIPVS: // nothing here times out
+		if a.KeepConnections {
+			break
+		}
 		d.k.SetSloppyTCP(slices.ContainsFunc(a.Sysctls, func(s node.Sysctl) bool {
 			return s.Name == "net.ipv4.vs.sloppy_tcp" && s.Want == "1"
 		}))

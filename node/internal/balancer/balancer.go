@@ -202,6 +202,7 @@ func (s *Services) shutdown() {
 	s.routing.step(announce.Stop{})
 	s.routing.configure(&config.Config{}, nil) // a local VIP without services would reset connections
 	s.pools.notifier.stopping(s.services)
+	s.tuning.keepConnections(&s.out)
 	s.table.Shutdown(s.otherDaemon)
 	s.connSync.stop(&s.out)
 	s.tuning.restore(&s.out)

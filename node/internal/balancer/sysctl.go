@@ -70,6 +70,14 @@ func (t *tuning) apply(out *outbox, g *config.Global, connSync, active bool) {
 	out.Emit(a)
 }
 
+// keepConnections precedes the removal of all services at exit. The connections must stay in the kernel,
+// because a restarted daemon may have no other copy.
+func (t *tuning) keepConnections(out *outbox) {
+	if t.applied {
+		out.Emit(event.TuneIPVS{KeepConnections: true})
+	}
+}
+
 func (t *tuning) restore(out *outbox) {
 	if t.applied {
 		*t = tuning{}

@@ -62,7 +62,11 @@ type ApplyOps struct{ Ops []ipvs.Op }
 // TuneIPVS changes the kernel-wide IPVS settings. The driver saves the previous values, and Restore puts
 // them back.
 type TuneIPVS struct {
-	Restore  bool
+	Restore bool
+	// KeepConnections makes the kernel keep the connections of removed services, until the next TuneIPVS.
+	// It changes nothing else.
+	KeepConnections bool
+
 	Timeouts ipvs.Timeouts // 0 leaves a timeout unchanged
 	Sysctls  []Sysctl
 }

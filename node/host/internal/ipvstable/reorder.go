@@ -38,7 +38,8 @@ func (q *Queue) reorder(b ipvs.Backend, want ipvs.Table, t *tuning) (node.Event,
 	// A wrong order is better than closed connections, so nothing moves if expiry stays on.
 	const what = "sorting of real servers in IPVS"
 	if err := t.pauseExpiry(); err != nil {
-		q.cfg.SetError(what, err)
+		q.cfg.SetError(what, fmt.Errorf("%w, so clusterd cannot safely sort the real servers into the same "+
+			"order as on the other directors. After a failover, clients may be sent to different real servers", err))
 		return nil, nil
 	}
 	err = b.Apply(moves)
@@ -67,9 +68,7 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("cannot turn off %s (%w), so clusterd cannot safely sort the "+
-				"real servers into the same order as on the other directors. After a failover, clients "+
-				"may be sent to different real servers", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("cannot turn off %s (%w)", expireNoDest, err), t.save())
 		}
 		return nil
 	})

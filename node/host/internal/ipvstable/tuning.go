@@ -60,6 +60,12 @@ func (t *tuning) apply(b ipvs.Backend, a node.TuneIPVS) error {
 	if err := t.resumeExpiry(); err != nil {
 		t.log.Warn(err.Error())
 	}
+	if a.KeepConnections {
+		if err := t.pauseExpiry(); err != nil {
+			return fmt.Errorf("%w, so the kernel closes all connections when clusterd stops", err)
+		}
+		return nil
+	}
 	if a.Restore {
 		return errors.Join(t.restoreTimeouts(b), t.in(func() error {
 			return t.restoreSysctls(func(string) bool { return true })
