@@ -15,16 +15,17 @@ import (
 // kernel may hear after their next packets. It would end them with a reset. So it says nothing for
 // a while: the clients ask again, and by then the connections are here.
 
-// arrivedFor is longer than connections are on their way, and than a client waits before it asks
+// ArrivedFor is longer than connections are on their way, and than a client waits before it asks
 // for the second time.
-const arrivedFor = 2 * time.Second
+const ArrivedFor = 2 * time.Second
 
 func arrivedRules() *nftables.Table {
 	return &nftables.Table{Name: "quorate-arrived", Family: nftables.TableFamilyINet}
 }
 
 // Arrived keeps the kernel from resetting connections of addresses that have just come, in the
-// calling thread's network namespace. Its rules end by themselves.
+// calling thread's network namespace. Its rules match nothing after ArrivedFor, but cost every
+// outgoing packet until RemoveArrived.
 func Arrived(list []netip.Addr) error {
 	c, err := transaction()
 	if err != nil {
@@ -47,7 +48,7 @@ func Arrived(list []netip.Addr) error {
 		var elements []nftables.SetElement
 		for _, a := range list {
 			if a.Is4() == (f.size == 4) {
-				elements = append(elements, nftables.SetElement{Key: a.AsSlice(), Timeout: arrivedFor})
+				elements = append(elements, nftables.SetElement{Key: a.AsSlice(), Timeout: ArrivedFor})
 			}
 		}
 		if err := c.AddSet(f.set, elements); err != nil {
@@ -73,4 +74,13 @@ func Arrived(list []netip.Addr) error {
 			err)
 	}
 	return nil
+}
+
+// RemoveArrived removes the rules of Arrived from the calling thread's network namespace.
+func RemoveArrived() error {
+	c, err := withoutTable(arrivedRules())
+	if err != nil {
+		return err
+	}
+	return c.Flush()
 }

@@ -56,17 +56,16 @@ func TestArrived(t *testing.T) {
 	if !isReset(old) {
 		t.Error("so are not those of another one")
 	}
-	time.Sleep(arrivedFor)
+	time.Sleep(ArrivedFor)
 	if !isReset(came) || !isReset(came6) {
 		t.Error("the rule has no end")
 	}
-	if err := Arrived([]netip.Addr{netip.MustParseAddr(came)}); err != nil {
-		t.Fatal(err)
-	}
-	if err := RemoveSync(ipvstest.New(nil)); err != nil {
-		t.Error(err)
-	}
-	if !isReset(came) {
-		t.Error("the rule is left")
+	for _, remove := range []func() error{RemoveArrived, func() error { return RemoveSync(ipvstest.New(nil)) }} {
+		if err := errors.Join(Arrived([]netip.Addr{netip.MustParseAddr(came)}), remove()); err != nil {
+			t.Fatal(err)
+		}
+		if !isReset(came) {
+			t.Error("the rule is left")
+		}
 	}
 }

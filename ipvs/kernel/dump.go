@@ -11,43 +11,36 @@ import (
 	"quorate/ipvs/connsync"
 )
 
-// dumpPiece is how many connections Dump hands over at a time.
-const dumpPiece = 250
+// dumpBurst is how long Dump works before it rests.
+const dumpBurst = 10 * time.Millisecond
 
 // Dump hands over all connections that the calling thread's network namespace has already, in
 // pieces that are as in a message. /proc does not tell their forwarding method, nor their firewall
-// mark.
+// mark. Each piece follows its read at once, so that it does not overtake a later report.
 //
 // Kernels before 6.14 look through all connections again for each page that is read: 100,000 take
-// them five seconds, and 200,000 a minute. So it rests as long as it works, and ctx should have a
-// deadline.
+// them five seconds, and 200,000 a minute. So it rests as long as it works.
 func Dump(ctx context.Context, take func(entries []byte, count int)) error {
 	var entries []byte
 	count, began := 0, time.Now()
-	flush := func() {
+	return connPages(ctx, func(c ipvs.Conn) {
+		if e, ok := entryOf(c); ok {
+			entries, count = connsync.AppendEntry(entries, e), count+1
+		}
+	}, func() {
+		worked := time.Since(began)
 		if count > 0 {
 			take(entries, count)
 		}
-		entries, count = entries[:0], 0
-	}
-	err := Conns(ctx, func(c ipvs.Conn) {
-		e, ok := entryOf(c)
-		if !ok {
+		if entries, count = entries[:0], 0; worked < dumpBurst {
 			return
 		}
-		entries = connsync.AppendEntry(entries, e)
-		if count++; count < dumpPiece {
-			return
-		}
-		flush()
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Since(began)):
+		case <-time.After(worked):
 		}
 		began = time.Now()
 	})
-	flush()
-	return err
 }
 
 // States as /proc names them, by their numbers.

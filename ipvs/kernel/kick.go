@@ -151,15 +151,25 @@ func (k *kicker) push() (arrived bool) {
 				break
 			}
 		}
-		from := unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: [4]byte{127, 81, 1 + byte(k.client>>8),
-			byte(k.client)}})
-		_, err = unix.SendmsgN(int(fd), []byte{0}, from, &unix.SockaddrInet4{Addr: kickService.Addr().As4(),
-			Port: int(kickService.Port())}, 0)
 	})
-	if err == nil {
+	if k.send([4]byte{127, 81, 1 + byte(k.client>>8), byte(k.client)}) == nil {
 		k.packets++
 	}
 	return arrived
+}
+
+// send sends a packet to the private service. It is safe for concurrent use.
+func (k *kicker) send(from [4]byte) error {
+	raw, err := k.socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var failed error
+	err = raw.Control(func(fd uintptr) {
+		_, failed = unix.SendmsgN(int(fd), []byte{0}, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from}),
+			&unix.SockaddrInet4{Addr: kickService.Addr().As4(), Port: int(kickService.Port())}, 0)
+	})
+	return errors.Join(err, os.NewSyscallError("sendmsg", failed))
 }
 
 // isKick says that a connection is one of push.

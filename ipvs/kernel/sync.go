@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"sync/atomic"
 	"unsafe"
@@ -42,7 +43,8 @@ type Sync struct {
 	backup  string // its address there
 	taker   taker  // as it was last
 
-	kick kicker
+	kick    kicker
+	markers markers
 }
 
 const (
@@ -75,6 +77,10 @@ func openSync() (*Sync, error) {
 	s := &Sync{backup: procAddress(syncGroup, backup.Port),
 		to:     unix.SockaddrInet4{Addr: syncGroup, Port: backup.Port},
 		writer: connsync.Writer{ID: byte(backup.ID), Max: injectMessage}, Unguarded: guard()}
+	// The kernel does not report an address again that the previous process has just used.
+	first := markerCount + rand.Uint32N(markerCount)
+	s.markers.sent.Store(first)
+	s.markers.read.Store(first)
 	var err error
 	s.in, err = listen(syncGroup, master.Port)
 	if err == nil { // the address tells it from the daemon's in /proc/net/udp
@@ -131,6 +137,7 @@ func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
 	}
 	entries = b[:0]
 	var failed error
+	marked := false
 	err = raw.Read(func(fd uintptr) (done bool) {
 		for len(entries)+len(s.buf) <= cap(entries) || count == 0 {
 			n, err := unix.Read(int(fd), s.buf[:])
@@ -138,7 +145,7 @@ func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
 			case errors.Is(err, unix.EINTR):
 				continue
 			case errors.Is(err, unix.EAGAIN):
-				return count > 0
+				return count > 0 || marked
 			case err != nil:
 				failed = os.NewSyscallError("read", err)
 				return true
@@ -148,6 +155,8 @@ func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
 				if !isKick(e) {
 					entries = connsync.AppendEntry(entries, e)
 					count++
+				} else if s.markers.note(e) {
+					marked = true
 				}
 			}
 			if errors.Join(err, m.Err()) != nil {
