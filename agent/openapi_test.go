@@ -137,6 +137,8 @@ var operations = map[string]operation{
 	"POST /api/v1/store":   {summary: "migrates the cluster to another store: etcd or the built-in raft store", in: MigrateRequest{}, out: MigrateResult{}},
 	"GET /api/v1/node/witness": {summary: "peer confirmation: whether this director receives adverts from the VIP owners; for directors only",
 		query: "of", out: []node.PeerReply{}, unserved: true},
+	"GET /api/v1/node/flush": {summary: "waits until this director's connections are in the shared table; for directors only",
+		out: api.Flows{}},
 	"GET /api/v1/store": {summary: "which store the cluster uses, for directors only",
 		query: "content", out: StoreAnswer{}, unserved: true},
 	"POST /api/v1/check": {summary: "validates a configuration on one director",

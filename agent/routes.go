@@ -71,6 +71,7 @@ func (s *Server) routes() []httpapi.Route {
 		route("POST /api/v1/store", api.Admin, httpreq.JSON(s.storeAdmin.HandleMigrate)),
 		// Requests between directors.
 		route("GET /api/v1/node/witness", api.Admin, s.peers.HandleQuery),
+		route("GET /api/v1/node/flush", api.Admin, s.connsync.HandleFlush),
 		route("GET /api/v1/node/traffic", api.Admin, s.traffic.HandleSamples),
 		route("GET /api/v1/store", api.Admin, s.storeAdmin.HandleStore),
 		route("POST /api/v1/check", api.Admin, httpreq.JSON(s.configs.HandleCheck)),

@@ -25,6 +25,14 @@ type Flows struct {
 	// Dropped counts connections that were not passed on since the workers were started, by the
 	// reason.
 	Dropped map[string]uint64 `json:"dropped,omitempty"`
+	// Displaced counts the established connections and templates for which the table had no room.
+	Displaced uint64 `json:"displaced,omitempty"`
+	// Scan is set while its kernel may have connections that the table lacks.
+	Scan *flows.ScanState `json:"scan,omitempty"`
+	// Serves says that it has a VIP. Directors that cannot flush leave it out.
+	Serves bool `json:"serves,omitempty"`
+	// Flushed says, in the answer to Client.Flush, that Rev includes all connections that its kernel had.
+	Flushed bool `json:"flushed,omitempty"`
 }
 
 // FlowsVIP is what it knows of one virtual address. The first one is not valid: the connections of

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"quorate/cluster/flows"
 )
@@ -30,7 +31,7 @@ type SyncVIP struct {
 	Conns   int    `json:"connections"`
 	Waiting int    `json:"waiting"` // are still to be told to the others
 	// Same are the directors with the same table, as it was a few seconds ago, and Differ those
-	// with another one. Who has just joined is in neither.
+	// with another one. Who has just joined is in neither, nor is a backup while the owner scans its kernel.
 	Same   []string `json:"same"`
 	Differ []string `json:"differ"`
 }
@@ -47,11 +48,22 @@ type SyncNode struct {
 	// Lacks is how many changes of the table its kernel has not taken yet.
 	Lacks   int64             `json:"lacks"`
 	Dropped map[string]uint64 `json:"dropped,omitempty"` // connections that were not passed on, by the reason
+	// Scan is set while its kernel may have connections that the others lack.
+	Scan *flows.ScanState `json:"scan,omitempty"`
 }
 
 // OwnFlows asks a director what it knows of the connections that are shared.
 func (c *Client) OwnFlows(ctx context.Context) (Flows, error) {
 	return get[Flows](ctx, c, "/api/v1/node/flows")
+}
+
+// FlushWait is the longest that Flush waits.
+const FlushWait = 8 * time.Second
+
+// Flush has a director send a marker through its kernel, and wait until the connections before it are in the
+// shared table. See Flows.Flushed.
+func (c *Client) Flush(ctx context.Context) (Flows, error) {
+	return get[Flows](ctx, c, "/api/v1/node/flush")
 }
 
 // Sync asks how the directors share their connections.
@@ -69,7 +81,7 @@ func MergeFlows(answers []Answer[Flows]) Sync {
 		f := a.Got
 		out.Nodes = append(out.Nodes, SyncNode{Node: a.Node, Off: f.Off, Joined: f.Joined, Caught: f.Caught,
 			Again: f.Rev > 0 && f.Injected == 0, Conns: f.Conns, Lacks: max(0, f.Rev-f.Injected),
-			Dropped: f.Dropped})
+			Dropped: f.Dropped, Scan: f.Scan})
 		if f.Off == "" {
 			sharing = append(sharing, a)
 		}
@@ -99,6 +111,8 @@ func MergeFlows(answers []Answer[Flows]) Sync {
 			Same: []string{}, Differ: []string{}}
 		for _, a := range sharing {
 			switch same, known := sameTable(sharing[best[addr]].Got, a.Got, addr); {
+			case same && a.Node != line.Owner && line.Owner != "" && sharing[best[addr]].Got.Scan != nil:
+				// The tables are equal, but the owner's kernel may have more.
 			case same:
 				line.Same = append(line.Same, a.Node)
 			case known:

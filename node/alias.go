@@ -69,6 +69,7 @@ const (
 	EventFlowsBehind        = event.EventFlowsBehind
 	EventFlowsCaught        = event.EventFlowsCaught
 	EventFlowsCrowded       = event.EventFlowsCrowded
+	EventFlowsUnsynced      = event.EventFlowsUnsynced
 	EventHostError          = event.EventHostError
 	EventHostRecovered      = event.EventHostRecovered
 	EventHostRepaired       = event.EventHostRepaired

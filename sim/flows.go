@@ -12,6 +12,7 @@ import (
 	"quorate/ipvs/connsync"
 	"quorate/node"
 	"quorate/node/announce"
+	"quorate/sim/internal/kernel"
 	"quorate/sim/internal/sched"
 	"quorate/sim/internal/store"
 	"quorate/sim/wire"
@@ -32,24 +33,24 @@ type sharing struct {
 
 	// The relay handles one question at a time. The answer to the latest also answers the other machine's.
 	asked, electorAsked, announcerAsked uint64
+	flushes, flushed                    uint64 // the last Flush, and the last that is done
 	// injectedAt keeps injections at distinct instants, so that shuffle cannot reorder them.
 	injectedAt time.Duration
 
-	former *flows.Former
-	group  *flowsMember // nil: it is in none
-	table  *flows.Table // the last one that was whole
-	silent map[string]time.Duration
-	tasks  []flows.Task
-	doing  *store.Member // has been asked for the first of them
-	modRev int64         // of the Formation that they are about
-	seen   int64         // the last one of it that the store had
+	former   *flows.Former
+	group    *flowsMember  // nil: it is in none
+	table    *flows.Table  // the last one that was whole
+	workedAt time.Duration // when the group last had a majority
+	silent   map[string]time.Duration
+	tasks    []flows.Task
+	doing    *store.Member // has been asked for the first of them
+	modRev   int64         // of the Formation that they are about
+	seen     int64         // the last one of it that the store had
 }
 
 const (
 	// injectTakes is how long a worker needs to have connections injected.
 	injectTakes = time.Millisecond
-	// confirmPause is for a group that cannot be asked now.
-	confirmPause = 200 * time.Millisecond
 	// formEvery is how often a Former looks by itself.
 	formEvery = time.Second
 	// unreachedAfter is how long no connection counts as none, see cluster.Status.
@@ -69,9 +70,7 @@ func (d *daemon) share(a node.ShareFlows) {
 	if f := d.sharing; f != nil {
 		fresh := f.worker != d.checks
 		f.known, f.worker = a.Known, d.checks
-		if d.tellMoving(fresh, fresh && kept); fresh && !kept {
-			d.k.SyncAll()
-		}
+		d.tellMoving(fresh, fresh && kept)
 		return
 	}
 	lives := wire.NewStream(d.w.opt.Seed, fmt.Sprintf("lives/%s/%v", d.Name, d.w.Now()))
@@ -79,9 +78,6 @@ func (d *daemon) share(a node.ShareFlows) {
 		table: flows.NewTable(d.w.opt.Seed), silent: map[string]time.Duration{},
 		former: flows.NewFormer(d.Name, func() uint64 { return lives.Uint64()>>1 + 1 })}
 	d.tellMoving(true, kept)
-	if !kept || !d.hasBGP() { // otherwise, connections that were missed wait for their next refresh
-		d.k.SyncAll()
-	}
 	d.sharing.look()
 }
 
@@ -206,6 +202,15 @@ func (f *sharing) act(a flows.Action) {
 				f.feed(flows.Injected{Seq: a.Seq})
 			}
 		})
+	case flows.Scan:
+		f.fromChecker(injectTakes, func() flows.Heard {
+			entries, count := f.complete(d.k.Dump())
+			return flows.Heard{Entries: entries, Count: count, Scanned: true, ScanEnd: a.ID}
+		})
+	case flows.Probe:
+		f.fromChecker(kernel.SyncTakes()+injectTakes, func() flows.Heard { return flows.Heard{Marker: a.ID} })
+	case flows.Flushed:
+		f.flushed = a.ID
 	case flows.Caught:
 		d.w.note(d.Name, EventStore, "initial connection sync complete")
 	case flows.Behind:
@@ -221,26 +226,12 @@ func (f *sharing) act(a flows.Action) {
 	}
 }
 
-// confirm tells the relay when the table has everything from before question id.
-func (f *sharing) confirm(id uint64) {
-	f.asked = id
-	again := func() {
-		f.d.w.after(confirmPause, func() {
-			if f.d.sharing == f && f.asked == id {
-				f.confirm(id)
-			}
-		})
-	}
-	m := f.group
-	if m == nil || !m.joined {
-		again()
-		return
-	}
-	m.Read(func(err error) {
-		if err != nil {
-			again()
-		} else if f.d.sharing == f && f.asked == id {
-			f.feed(flows.Current{ID: id})
+// fromChecker has the checker worker answer the relay, unless either ends first.
+func (f *sharing) fromChecker(after time.Duration, answer func() flows.Heard) {
+	c := f.worker
+	f.d.w.after(after, func() {
+		if f.d.sharing == f && f.d.checks == c {
+			f.feed(answer())
 		}
 	})
 }

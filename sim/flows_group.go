@@ -32,7 +32,11 @@ func (f *sharing) enter(t flows.Enter) {
 	d, self := f.d, flows.MemberOf(f.d.Name, t.ID)
 	from := replica.State{HardState: &raftpb.HardState{}}
 	if t.First {
-		first, err := replica.First(t.Group, []cluster.Member{self}, f.view())
+		aged, err := f.view().Aged(d.k.Mono() - f.workedAt)
+		if err != nil {
+			panic("sim: " + err.Error()) // its own snapshot
+		}
+		first, err := replica.First(t.Group, []cluster.Member{self}, aged)
 		if err != nil {
 			panic("sim: " + err.Error()) // a name and a number
 		}
@@ -62,6 +66,7 @@ func (f *sharing) leave() {
 		m.End()
 		m.Fail(cluster.ErrNoQuorum)
 		if m.had {
+			f.workedAt = f.d.k.Mono()
 			f.feed(flows.Parted{})
 		}
 	}
@@ -110,6 +115,7 @@ func (m *flowsMember) Idle() {
 	if m.had = has; has {
 		m.f.feed(flows.Joined{})
 	} else {
+		m.f.workedAt = m.d.k.Mono()
 		m.f.feed(flows.Parted{})
 	}
 	m.d.w.after(0, m.f.form)

@@ -358,20 +358,13 @@ func (g *Group) enter(t flows.Enter) (err error) {
 	return nil
 }
 
-// aged is the table as it is now, which has learned of no time while there was no majority. Of two
-// directors one may have been off for days.
+// aged returns the table as it is now. Its clock stood still while there was no majority.
 func (g *Group) aged(was *flows.Table) *flows.Table {
-	t := flows.NewTable(g.seed)
-	if err := t.Restore(was.Freeze()()); err != nil {
+	t, err := was.Aged(time.Since(g.workedAt))
+	if err != nil {
 		g.log.Error("internal error: cannot copy the synced connections; restarting connection sync with "+
 			"an empty table", "error", err)
 		return flows.NewTable(g.seed)
-	}
-	for left := time.Since(g.workedAt); left > 0 && t.Len() > 0; left -= time.Hour {
-		if _, err := t.Apply(cluster.Entry{Data: t.Elapsed(min(left, time.Hour))}); err != nil {
-			g.log.Error("cannot expire idle connections in the sync table", "error", err)
-			break
-		}
 	}
 	return t
 }

@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
-	"net/netip"
 	"sync"
 	"time"
 
-	"quorate/api"
 	"quorate/cluster/flows"
-	"quorate/internal/pulse"
 	"quorate/node/host/clock"
 	"quorate/node/host/supervisor"
 )
@@ -31,7 +27,10 @@ type Config struct {
 	// Complete is called when it has all that there were at question id, and with off when there is
 	// nothing to wait for because none are shared.
 	Complete func(id uint64, off bool)
-	Logger   *slog.Logger
+	// FlushOwners has the directors that own VIPs flush, see Sharing.Flush, and returns when they have or
+	// ctx ends. If it is nil, a question covers only what is in the log.
+	FlushOwners func(ctx context.Context)
+	Logger      *slog.Logger
 }
 
 // Sharing is this director's part in sharing connections: it drives a flows.Relay.
@@ -49,6 +48,9 @@ type Sharing struct {
 	heard  uint64 // Seq of the last one
 	kernel map[string]uint64
 
+	flushes, flushed uint64        // the last Flush, and the last that is done
+	flushNews        chan struct{} // closed when flushed changes
+
 	// While it is on. state guards the relay, inside View alone.
 	log   Log
 	state sync.Mutex
@@ -58,11 +60,10 @@ type Sharing struct {
 // sendPause is for a checker worker whose queue is full.
 const sendPause = 5 * time.Millisecond
 
-// confirmPause is for a log that cannot be asked now.
-const confirmPause = 200 * time.Millisecond
-
 // New returns one that does nothing before Run.
-func New(cfg Config) *Sharing { return &Sharing{cfg: cfg, wake: make(chan struct{}, 1)} }
+func New(cfg Config) *Sharing {
+	return &Sharing{cfg: cfg, wake: make(chan struct{}, 1), flushNews: make(chan struct{})}
+}
 
 // Hear takes what the checker worker says. It does not wait.
 func (s *Sharing) Hear(f supervisor.Flows) {
@@ -85,7 +86,9 @@ func (s *Sharing) Hear(f supervisor.Flows) {
 	case f.Injected != nil:
 		s.events = append(s.events, *f.Injected)
 	case f.Dropped != nil:
-		s.kernel = f.Dropped
+		if s.kernel = f.Dropped; f.Gap {
+			s.events = append(s.events, flows.Gap{})
+		}
 	}
 	if s.on && !was {
 		s.caught = false
@@ -175,11 +178,14 @@ func (s *Sharing) share(ctx context.Context) {
 	defer confirming.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	question := uint64(0)
+	question, abandon := uint64(0), func() {}
+	defer func() { abandon() }()
 	for joined := false; s.isOn(); {
 		if id := s.question(); id != question {
-			question = id
-			confirming.Go(func() { s.confirm(ctx, log, id) })
+			abandon()
+			asking, cancel := context.WithCancel(ctx)
+			question, abandon = id, cancel
+			confirming.Go(func() { s.confirm(asking, log, id) })
 		}
 		events, heard := s.next()
 		if now := log.Joined(); now != joined {
@@ -198,6 +204,12 @@ func (s *Sharing) share(ctx context.Context) {
 				})
 			case flows.Inject:
 				out.say(supervisor.Flows{Inject: &a})
+			case flows.Scan:
+				out.say(supervisor.Flows{Scan: &a})
+			case flows.Probe:
+				out.say(supervisor.Flows{Probe: &a})
+			case flows.Flushed:
+				s.flushDone(a.ID)
 			case flows.Caught:
 				s.catch()
 			case flows.Behind:
@@ -237,24 +249,6 @@ func (s *Sharing) question() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.asked
-}
-
-// confirm tells the relay when the table has everything from before question id, unless there is a
-// later one.
-func (s *Sharing) confirm(ctx context.Context, log Log, id uint64) {
-	for ctx.Err() == nil && s.question() == id {
-		if log.Barrier(ctx) != nil {
-			pulse.Sleep(ctx, pulse.Next(confirmPause))
-			continue
-		}
-		s.mu.Lock()
-		if s.asked == id {
-			s.events = append(s.events, flows.Current{ID: id})
-		}
-		s.mu.Unlock()
-		s.nudge()
-		return
-	}
 }
 
 // next takes what has happened, and the Seq of the last Heard in it.
@@ -305,54 +299,4 @@ func (o *outbox) flush() bool {
 		o.list = o.list[1:]
 	}
 	return true
-}
-
-// Status is what this director knows.
-func (s *Sharing) Status() api.Flows {
-	s.mu.Lock()
-	log, relay := s.log, s.relay
-	st := api.Flows{Off: s.off, Caught: s.caught, Dropped: map[string]uint64{}}
-	maps.Copy(st.Dropped, s.kernel)
-	s.mu.Unlock()
-	if log == nil {
-		if st.Off == "" {
-			st.Off = "the checker worker has not yet reported whether it supports connection sync"
-		}
-		return st
-	}
-	st.Joined = log.Joined()
-	log.View(func(t *flows.Table) {
-		s.state.Lock()
-		defer s.state.Unlock()
-		st.Rev, st.Injected, st.Conns, st.Marks = t.Rev(), relay.Injected(), t.Len(), t.Marks()
-		st.Waiting = relay.Waiting(netip.Addr{})
-		for _, v := range t.VIPs() {
-			st.VIPs = append(st.VIPs, api.FlowsVIP{VIP: v.Addr, Owner: v.Owner, Released: v.Released,
-				Epoch: v.Epoch,
-				Conns: v.Conns, Digest: v.Digest, Here: relay.Here(v.Addr), Waiting: relay.Waiting(v.Addr)})
-		}
-		drops(st.Dropped, relay.Drops(), t.Full())
-	})
-	return st
-}
-
-// drops names what the relay has not passed on.
-func drops(to map[string]uint64, d flows.Drops, full uint64) {
-	for _, r := range []struct {
-		n   uint64
-		why string
-	}{
-		{d.Refreshes, "overload: refreshes dropped"},
-		{d.New, "overload: new connections dropped"},
-		{d.Closed, "overload: closed connections dropped"},
-		{d.Elsewhere, "the connections' VIP is not on this host"},
-		{d.Stale, "another director has taken over the connections' VIP"},
-		{d.Superseded, "another director has newer information"},
-		{d.Garbled, "they cannot be read"},
-		{full, "the connection table is full"},
-	} {
-		if r.n > 0 {
-			to[r.why] += r.n
-		}
-	}
 }

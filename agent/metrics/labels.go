@@ -28,6 +28,7 @@ var flowDropReasons = []string{
 	"the connection table is full",
 	"the connections belong to a service or real server that this director does not have",
 	"the connections' VIP is not on this host",
+	"the kernel has connections of a service or real server that is not in the configuration",
 	"the kernel sent updates faster than the checker worker could read them",
 	"the kernel's messages cannot be read: is net.ipv4.vs.sync_version 1?",
 	"the sync messages are malformed",

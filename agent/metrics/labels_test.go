@@ -46,7 +46,7 @@ func TestEventKindsAreComplete(t *testing.T) {
 func TestLabelValuesAreComplete(t *testing.T) {
 	repairs := append(matches(t, "node", ".go", `Repaired: +"([^"]+)"`),
 		netstate.Address.String(), netstate.Route.String(), netstate.Rule.String())
-	drops := append(matches(t, "agent/flows/run.go", ".go", `\{(?:d\.\w+|full), "([^"]+)"\}`),
+	drops := append(matches(t, "agent/flows/status.go", ".go", `\{(?:d\.\w+|full), "([^"]+)"\}`),
 		matches(t, "node/host/internal/syncpipe", ".go", `\tdrop\w+ += "([^"]+)"`)...)
 	for _, list := range [][2][]string{{repairKinds, repairs}, {flowDropReasons, drops}} {
 		if want := slices.Compact(slices.Sorted(slices.Values(list[1]))); !slices.Equal(list[0], want) {

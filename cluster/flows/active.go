@@ -154,7 +154,7 @@ func (r *Relay) reportActive(e connsync.Entry, h Heard) {
 	if queued != nil || r.room(r.rest, c) {
 		p := &past{seen: seen}
 		p.follow(queued)
-		r.rest.put(key, e, c).past = p
+		r.rest.put(key, e, c, read).past = p
 	}
 }
 
@@ -208,8 +208,7 @@ func (r *Relay) redundant(e, row connsync.Entry, s stamp) bool {
 	if row == nil || s.lineage == disputed || s.writer != r.active.self && !e.Closes() && !sticks(e) {
 		return false
 	}
-	_, same := r.t.Known(e)
-	return same
+	return r.covers(row, e)
 }
 
 // echoes reports whether e is the result of an injection, and must not reach the table.
@@ -309,8 +308,8 @@ func (r *Relay) giveActive(i *Inject, e connsync.Entry, rerouted bool) bool {
 			r.active.setGuard(key, guard{until: r.now + endTakes + reportTakes})
 		}
 		return true
-	case rerouted && sticks(e): // only an active entry replaces another; the second corrects the counters
-		return i.add(e.Activated()) && i.add(e)
+	case rerouted && sticks(e):
+		return i.replace(e)
 	}
 	return i.add(e)
 }

@@ -57,19 +57,19 @@ func (r *Relay) adoptEarly() {
 	if !r.sink.began {
 		return
 	}
-	var adopted []connsync.Entry
+	var adopted []earlyReport
 	r.early = slices.DeleteFunc(r.early, func(h earlyReport) bool {
 		a := r.find(virtual(h.entry))
 		if a == nil || !a.here {
 			return false
 		}
 		if !r.outdated(a, h) {
-			adopted = append(adopted, h.entry)
+			adopted = append(adopted, h)
 		}
 		return true
 	})
-	for _, e := range adopted {
-		r.report(e, 0)
+	for _, h := range adopted {
+		r.report(h.entry, r.now-h.made)
 	}
 }
 

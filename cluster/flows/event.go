@@ -47,7 +47,20 @@ type Heard struct {
 	Age time.Duration `json:",omitempty"`
 	// Seen is the checker worker's Progress.Seen for the entries, or zero.
 	Seen int64 `json:",omitempty"`
+	// Scanned marks entries from a Scan. They have their remaining time as timeout.
+	Scanned bool `json:",omitempty"`
+	// ScanEnd is the ID of a Scan that has ended, with ScanFailed if it could not read everything.
+	ScanEnd    uint64 `json:",omitempty"`
+	ScanFailed bool   `json:",omitempty"`
+	// Marker is the ID of a Probe. All reports that the kernel made before it have been heard.
+	Marker uint64 `json:",omitempty"`
 }
+
+// Gap says that reports were lost between the kernel and the Relay.
+type Gap struct{}
+
+// Flush asks for Flushed. IDs start at 1 and grow.
+type Flush struct{ ID uint64 }
 
 // Injected says that the kernel has an Inject.
 type Injected struct{ Seq uint64 }
@@ -69,6 +82,8 @@ func (Heard) event()      {}
 func (Injected) event()   {}
 func (Answered) event()   {}
 func (Current) event()    {}
+func (Gap) event()        {}
+func (Flush) event()      {}
 
 // Current says that the table has all that was committed when question ID was asked. Complete
 // follows.
@@ -110,6 +125,19 @@ type Behind struct{}
 // was asked.
 type Complete struct{ ID uint64 }
 
+// Scan wants all entries of the kernel's table, as Heard with Scanned, and then with ScanEnd. It replaces
+// any earlier one.
+type Scan struct{ ID uint64 }
+
+// Probe wants a marker sent through the kernel's sync daemon. It returns as Heard.Marker, or is lost.
+type Probe struct{ ID uint64 }
+
+// Flushed says that the table has all connections that this kernel had at Flush ID, and at earlier ones.
+type Flushed struct{ ID uint64 }
+
+func (Scan) action()     {}
+func (Probe) action()    {}
+func (Flushed) action()  {}
 func (Propose) action()  {}
 func (Inject) action()   {}
 func (Caught) action()   {}

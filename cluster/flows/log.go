@@ -194,20 +194,21 @@ func (r *reader) part(kind byte) part {
 }
 
 // add appends a report, after the closes that it has displaced from the queue.
-func (p *part) add(i *item) {
-	if i.past == nil {
-		p.addUpdate(update{i.entry, notActive})
-		return
-	}
-	if p.seen == nil {
-		p.seen = slices.Repeat([]int64{notActive}, p.count)
-	}
-	for _, u := range i.past.closes {
-		if !i.entry.Closes() || u.entry.Server() != i.entry.Server() {
-			p.addUpdate(u)
+func (p *part) add(i *item, now time.Duration) {
+	u := update{i.entry, notActive}
+	if i.past != nil {
+		if p.seen == nil {
+			p.seen = slices.Repeat([]int64{notActive}, p.count)
 		}
+		for _, c := range i.past.closes {
+			if !i.entry.Closes() || c.entry.Server() != i.entry.Server() {
+				p.addUpdate(c)
+			}
+		}
+		u.seen = i.past.seen
 	}
-	p.addUpdate(update{i.entry, i.past.seen})
+	p.addUpdate(u)
+	connsync.Entry(p.entries[len(p.entries)-len(i.entry):]).SetTimeout(i.timeout(now))
 }
 
 func (p *part) addUpdate(u update) {

@@ -76,6 +76,9 @@ func TestModel(t *testing.T) {
 		2872, 4759, // a template is rerouted while a worker is down, and the VIP arrives before it rejoins
 		5901, // a VIP leaves and returns while a batch is unanswered
 		6700, // in a split brain, a director loses the VIP before it wins the claim
+		269,  // a brief owner claims late, after an earlier owner has rebooted and taken the VIP back
+		468,  // a template is rerouted while its former owner is cut off with a refresh in its queue
+		3557, // a VIP leaves a cut-off owner briefly, and the other owner closes a connection
 		7902, // a close is lost, and the port is reused just before the VIP moves
 	} {
 		t.Run("", func(t *testing.T) { play(t, s) })

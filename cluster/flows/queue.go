@@ -2,6 +2,7 @@ package flows
 
 import (
 	"slices"
+	"time"
 
 	"quorate/ipvs/connsync"
 )
@@ -19,6 +20,7 @@ type queue struct {
 type tally struct {
 	size    [classes]int
 	sayable int // in those that are mine
+	due     int // see item
 }
 
 func (t *tally) total() (n int) {
@@ -32,8 +34,10 @@ func (t *tally) total() (n int) {
 type item struct {
 	key   string
 	entry connsync.Entry
-	past  *past // nil unless the VIP is active-active
+	past  *past         // nil unless the VIP is active-active
+	at    time.Duration // when the kernel made the report
 	class class
+	due   bool // a Flush waits for it
 	tried bool // it may have got into the log
 	gone  bool // from the queue, or it is in another place of the order
 }
@@ -110,11 +114,11 @@ func (q *queue) setMine(mine bool) {
 }
 
 // put takes what was heard last. Something more important that has not been said yet stays so.
-func (q *queue) put(key []byte, e connsync.Entry, c class) *item {
-	tried := false
+func (q *queue) put(key []byte, e connsync.Entry, c class, at time.Duration) *item {
+	tried, due := false, false
 	if old := q.items[string(key)]; old != nil {
-		tried = old.tried
-		if old.entry = append(old.entry[:0], e...); old.class <= c {
+		tried, due = old.tried, old.due
+		if old.entry, old.at = append(old.entry[:0], e...), at; old.class <= c {
 			return old
 		}
 		q.drop(old)
@@ -122,14 +126,25 @@ func (q *queue) put(key []byte, e connsync.Entry, c class) *item {
 	if q.items == nil {
 		q.items = map[string]*item{}
 	}
-	i := &item{key: string(key), entry: append(connsync.Entry(nil), e...), class: c, tried: tried}
+	i := &item{key: string(key), entry: append(connsync.Entry(nil), e...), at: at, class: c, tried: tried}
 	q.items[i.key] = i
 	if len(q.order[c]) > 2*q.size[c]+64 { // most have come and gone
 		q.order[c] = slices.DeleteFunc(q.order[c], func(i *item) bool { return i.gone })
 	}
 	q.order[c] = append(q.order[c], i)
 	q.count(c, 1)
+	if due {
+		q.await(i)
+	}
 	return i
+}
+
+// await makes a queued item due.
+func (q *queue) await(i *item) {
+	if !i.due {
+		i.due = true
+		q.all.due++
+	}
 }
 
 // drop takes one out.
@@ -137,17 +152,24 @@ func (q *queue) drop(i *item) {
 	i.gone = true
 	delete(q.items, i.key)
 	q.count(i.class, -1)
+	if i.due {
+		q.all.due--
+	}
 }
 
 // again puts back what could not be said, unless there is something newer.
 func (q *queue) again(list []*item) {
 	for _, i := range list {
-		if newer := q.items[i.key]; newer != nil {
-			newer.past.follow(i)
+		queued := q.items[i.key]
+		if queued != nil {
+			queued.past.follow(i)
 		} else {
-			q.put([]byte(i.key), i.entry, i.class).past = i.past
+			queued = q.put([]byte(i.key), i.entry, i.class, i.at)
+			queued.past = i.past
 		}
-		q.items[i.key].tried = true
+		if queued.tried = true; i.due {
+			q.await(queued)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package flows
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -51,14 +52,19 @@ type Relay struct {
 	origin *byte  // of t
 	owners int64  // revision of t at which the addresses' owners were looked up
 
-	moving    []*address // by address
-	rest      *address   // for what belongs to none
-	unsettled []*address // those that are to be claimed or released
-	arrived   time.Duration
-	early     []earlyReport // oldest first
-	active    active
-	all       tally
-	drops     Drops
+	moving     []*address // by address
+	rest       *address   // for what belongs to none
+	unsettled  []*address // those that are to be claimed or released
+	arrived    time.Duration
+	early      []earlyReport // oldest first
+	active     active
+	all        tally
+	drops      Drops
+	pace       pace
+	expiredAt  time.Duration // see expireQueued
+	scan       scan
+	flush      flush
+	overloaded bool // reports were lost since the last complete scan
 
 	joined  bool
 	asked   *asked // on its way
@@ -86,6 +92,8 @@ type address struct {
 	released  bool          // nothing more is to be said
 	missed    bool          // others have told what was not given to the kernel
 	lacks     bool          // it came here while the kernel was to get its connections again
+	unread    bool          // the kernel may have connections that the table lacks, see scan
+	reading   bool          // the running scan looks for those
 	seq       uint64
 }
 
@@ -94,6 +102,7 @@ type asked struct {
 	id    uint64
 	parts []saying
 	keys  map[string]*item // of all connections in it
+	due   bool             // one of them is
 }
 
 // saying is what a batch says of an address.
@@ -151,13 +160,19 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 			had = r.t
 		}
 		r.sink.restart(t, had)
+		r.pace.distrust(now, t)
+		r.compareTables(t, had)
 	}
 	r.t, r.origin = t, t.origin
 	if replaced {
 		r.forgetProgress()
 	}
 	r.active.observe(now, &r.sink)
+	if r.pace.observe(now, t) {
+		r.rescan()
+	}
 	r.expireEarly()
+	r.expireQueued()
 	switch ev := ev.(type) {
 	case Joined:
 		if r.sink.began && !r.joined {
@@ -165,7 +180,7 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		}
 		if r.joined = true; !r.sink.began {
 			r.sink.begin(t)
-			for _, a := range append([]*address{r.rest}, r.moving...) {
+			for _, a := range r.addresses() {
 				a.filter(r.news)
 			}
 			r.adoptEarly()
@@ -173,14 +188,23 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 	case Parted:
 		r.joined, r.sink.behind = false, true
 	case Host:
+		first := !r.sink.met
 		r.sink.host(t, ev)
 		r.active.setVIPs(ev.Active)
 		r.settle(ev)
+		if first || ev.Fresh {
+			r.workerStarted(ev)
+		}
 		r.adoptEarly()
 	case Programmed:
 		r.program(ev)
 	case Heard:
 		r.heard(ev)
+	case Gap:
+		r.overloaded = true
+		r.rescan()
+	case Flush:
+		r.flush.wanted = ev.ID
 	case Injected:
 		r.sink.injected(r.now, ev.Seq)
 	case Answered:
@@ -192,6 +216,9 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		r.lookUpOwners(replaced)
 	}
 }
+
+// addresses returns all of them, and rest.
+func (r *Relay) addresses() []*address { return append([]*address{r.rest}, r.moving...) }
 
 func (r *Relay) find(a netip.Addr) *address {
 	at, found := slices.BinarySearchFunc(r.moving, a,
@@ -239,6 +266,7 @@ func (r *Relay) settle(h Host) {
 			}
 			if here {
 				r.arrived = r.now
+				r.pace.distrust(r.now, r.t) // the former owner's own entries have no margin
 			}
 		}
 	}
@@ -262,6 +290,12 @@ func (r *Relay) lookUpOwners(replaced bool) {
 		}
 		if mine && (a.lostAt != 0 || a.unsure) {
 			r.dropStale(a, r.outlasts)
+		}
+		if mine && !a.mine {
+			a.filter(r.stillRefreshes)
+		}
+		if !a.here && !v.Released && v.Owner != "" && v.Owner != r.self {
+			a.unread = false // that director's kernel counts
 		}
 		if a.table = v; mine {
 			a.lostAt, a.claimedAt, a.unsure = 0, 0, false
@@ -299,40 +333,51 @@ func (r *Relay) dropSuperseded() {
 // outlasts says whether a word about a connection still counts after others had their say about it.
 // If it does not, and the connection is in use, the kernel tells of it again before long.
 func (r *Relay) outlasts(i *item) bool {
-	known, _ := r.t.Known(i.entry)
-	return !known || i.class == closing
+	return r.t.row(i.entry) == nil || i.class == closing
+}
+
+// stillRefreshes rejects a queued refresh whose row another owner has changed since.
+func (r *Relay) stillRefreshes(i *item) bool {
+	row := r.t.row(i.entry)
+	return i.class != refresh || row == nil || alike(row, i.entry)
 }
 
 // news says whether a word that was heard before there was a table tells it something.
 func (r *Relay) news(i *item) bool {
-	known, same := r.t.Known(i.entry)
-	return !same && (known || !i.entry.Over() || i.past != nil)
+	row := r.t.row(i.entry)
+	return !r.covers(row, i.entry) && (row != nil || !i.entry.Over() || i.past != nil)
 }
 
 // heard sorts what the kernel says.
 func (r *Relay) heard(h Heard) {
 	m := connsync.Entries(h.Entries, h.Count)
 	for e := m.Next(); e != nil; e = m.Next() {
-		if e, ok := e.Clean(); ok && r.active.has(e) {
+		switch e, ok := e.Clean(); {
+		case !ok || h.Scanned && !r.discovers(e):
+		case r.active.has(e):
 			r.reportActive(e, h)
-		} else if ok {
+		default:
 			r.report(e, h.Age)
 		}
 	}
 	if m.Err() != nil {
 		r.drops.Garbled++
 	}
+	r.endScan(h)
+	r.marked(h.Marker)
+}
+
+// addressOf returns the address in whose queue a connection waits.
+func (r *Relay) addressOf(e connsync.Entry) *address {
+	return cmp.Or(r.find(virtual(e)), r.rest)
 }
 
 // report queues one connection for the other directors, unless they do not need it.
 func (r *Relay) report(e connsync.Entry, age time.Duration) {
-	a := r.find(virtual(e))
-	if a == nil {
-		a = r.rest
-	}
-	known, equal, lasts := r.t.compare(e)
+	a, row := r.addressOf(e), r.t.row(e)
+	known, equal, covered := row != nil, row != nil && alike(row, e), r.covers(row, e)
 	if !a.here && r.now-a.since > LastWords {
-		if !equal || !lasts {
+		if !covered {
 			r.hold(e, age, known)
 		}
 		return
@@ -345,7 +390,7 @@ func (r *Relay) report(e connsync.Entry, age time.Duration) {
 	unheard := !known && !asked && r.sink.began && (waits == nil || !waits.tried)
 	c := fresh
 	switch {
-	case equal && lasts && waits == nil && !asked:
+	case covered && waits == nil && !asked:
 		return
 	case e.Over() && unheard: // it came and went, and nobody else needs to know
 		if waits != nil {
@@ -362,7 +407,7 @@ func (r *Relay) report(e connsync.Entry, age time.Duration) {
 		}
 	}
 	if waits != nil || r.room(a, c) {
-		a.put(key, e, c)
+		a.put(key, e, c, r.now-age)
 	}
 }
 
@@ -383,14 +428,19 @@ func (r *Relay) room(a *address, c class) bool {
 			}
 		}
 		from.pop(drop)
-		r.drop(drop)
+		r.drop(from, drop)
 		return true
 	}
-	r.drop(c)
+	r.drop(a, c)
 	return false
 }
 
-func (r *Relay) drop(c class) {
+// drop counts a report for which there was no room, and has a scan make up for it. Floods of brief
+// connections are not worth one, and a UDP stream is reported again.
+func (r *Relay) drop(a *address, c class) {
+	if c != brief {
+		a.unread, r.overloaded = true, true
+	}
 	switch c {
 	case closing:
 		r.drops.Closed++

@@ -121,7 +121,7 @@ func TestSnapshot(t *testing.T) {
 		c.Timeout = uint32(3 + k%20)
 		d1.says(c)
 	}
-	w.run(10 * time.Second)
+	w.run((10 + silence) * time.Second)
 	later := w.copy(d1.table)
 	for range 5 {
 		e := cluster.Entry{Data: elapsed(3 * time.Second).encode()}

@@ -111,7 +111,9 @@ func (r *Relay) give(i *Inject, e connsync.Entry, rerouted bool) bool {
 	q := &r.sink.reroutes
 	switch {
 	case q.has(e): // it gets the latest when the old one is gone
-	case rerouted && (r.find(virtual(e)) != nil || !r.serves()):
+	case rerouted && !e.IsTemplate():
+		return i.replace(e)
+	case rerouted && (r.find(virtual(e)) != nil || !r.Serves()):
 		q.add(e, r.sink.done)
 	default:
 		return i.add(e)
@@ -119,8 +121,12 @@ func (r *Relay) give(i *Inject, e connsync.Entry, rerouted bool) bool {
 	return true
 }
 
-// serves says whether an address is here. Who has one may need the templates that belong to none.
-func (r *Relay) serves() bool {
+// replace adds a UDP flow that the kernel may have on another real server. Only an active entry replaces
+// another; the second one corrects the counters.
+func (i *Inject) replace(e connsync.Entry) bool { return i.add(e.Activated()) && i.add(e) }
+
+// Serves says whether an address is here. Who has one may need the templates that belong to none.
+func (r *Relay) Serves() bool {
 	return slices.ContainsFunc(r.moving, func(a *address) bool { return a.here })
 }
 

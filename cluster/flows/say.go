@@ -27,6 +27,8 @@ func (r *Relay) Ready() []Action {
 		r.actions = append(r.actions, Behind{})
 	}
 	more := r.inject()
+	r.startScan()
+	r.advanceFlush()
 	r.active.observe(r.now, &r.sink)
 	r.setDeadline(more)
 	acts := r.actions
@@ -46,6 +48,7 @@ func (r *Relay) ask(e encoder, parts []saying) {
 	for _, p := range parts {
 		for _, i := range p.items {
 			r.asked.keys[i.key] = i
+			r.asked.due = r.asked.due || i.due
 		}
 	}
 	r.actions = append(r.actions, Propose{ID: r.asks, data: e.encode()})
@@ -125,7 +128,7 @@ func (r *Relay) tell() {
 	b := &batch{from: r.self}
 	var parts []saying
 	conns, bytes := 0, 0
-	from := append([]*address{r.rest}, r.moving...)
+	from := r.addresses()
 	for k := range from {
 		a := from[(r.turn+k)%len(from)]
 		if !a.mine || a.len() == 0 {
@@ -138,7 +141,7 @@ func (r *Relay) tell() {
 			i := a.next()
 			s.items = append(s.items, i)
 			before := len(p.entries)
-			p.add(i)
+			p.add(i, r.now)
 			conns++
 			bytes += len(p.entries) - before
 		}
@@ -217,6 +220,12 @@ func (r *Relay) setDeadline(more bool) {
 		soonest(at)
 	}
 	if at, ok := r.sink.reroutes.gone(); ok && at > r.now { // else the kernel takes no more for now
+		soonest(at)
+	}
+	if at, ok := r.nextScan(); ok {
+		soonest(at)
+	}
+	if at, ok := r.nextProbe(); ok {
 		soonest(at)
 	}
 	if more {

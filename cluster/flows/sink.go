@@ -284,9 +284,10 @@ func (r *Relay) walkOn(i *Inject, look *int) {
 				r.giveWalked(i, e, w)
 				return
 			}
-			if a := r.find(vip); a == nil || !a.here && a.released || w.first && r.missing(a, e) || a.lacks &&
-				!r.knows(a, e) {
-				r.give(i, e, w.had != nil && e.IsTemplate() && w.had.isElsewhere(e))
+			rerouted := w.had != nil && sticks(e) && w.had.isElsewhere(e) // a later walk would not know
+			if a := r.find(vip); a == nil || !a.here && (a.released || rerouted) || w.first && r.missing(a, e) ||
+				a.lacks && !r.knows(a, e) {
+				r.give(i, e, rerouted)
 			} else {
 				a.missed = true
 			}
@@ -335,7 +336,7 @@ func (r *Relay) pass(i *Inject, c *Change, e connsync.Entry) bool {
 	if r.active.has(e) {
 		return r.giveChange(i, e, rerouted)
 	}
-	return !r.needs(c, e) || r.give(i, e, rerouted && e.IsTemplate())
+	return !r.needs(c, e) || r.give(i, e, rerouted)
 }
 
 // nextChanges takes the changes of the next revision that has any.
@@ -387,8 +388,8 @@ func (r *Relay) missing(a *address, e connsync.Entry) bool {
 	case !s.lacks() || r.knows(a, e):
 		return false
 	case s.walk.had != nil:
-		_, equal, _ := s.walk.had.compare(e)
-		return !equal
+		row := s.walk.had.row(e)
+		return row == nil || !alike(row, e)
 	}
 	return !s.kept || a.table.Owner != r.self
 }

@@ -56,9 +56,10 @@ type Table struct {
 	history  history
 
 	// The rest is of this director alone.
-	origin      *byte // another one after each Restore
-	claimed     int64 // revision of the last change of an owner
-	templates   int64 // revision of the last word about a template
+	displaced   uint64 // established connections and templates among full
+	origin      *byte  // another one after each Restore
+	claimed     int64  // revision of the last change of an owner
+	templates   int64  // revision of the last word about a template
 	recent      []Change
 	recentBytes int
 	lost        int64 // the last revision whose changes are not in recent any more
@@ -112,6 +113,10 @@ func (t *Table) Rev() int64 { return t.rev }
 // Full is how many connections are missing, or were for a time, because there was no room.
 func (t *Table) Full() uint64 { return t.full }
 
+// Displaced is how many of those were established connections or templates, since the table was created
+// or restored.
+func (t *Table) Displaced() uint64 { return t.displaced }
+
 // Marks returns the last ones, the latest last.
 func (t *Table) Marks() []Mark { return slices.Clone(t.marks) }
 
@@ -154,18 +159,8 @@ func (t *Table) belongs(e connsync.Entry) *VIP {
 
 // Known says whether the table has the connection, and whether just so for most of its time.
 func (t *Table) Known(e connsync.Entry) (known, same bool) {
-	known, equal, lasts := t.compare(e)
-	return known, equal && lasts
-}
-
-// compare says whether the table has the connection, in this state, and for most of its time.
-func (t *Table) compare(e connsync.Entry) (known, equal, lasts bool) {
 	row := t.row(e)
-	if row == nil {
-		return false, false, false
-	}
-	left := int64(row.Timeout()) - grace - int64(t.now/time.Second)
-	return true, alike(row, e), 3*left > 2*int64(e.Timeout())
+	return row != nil, row != nil && alike(row, e) && (e.Over() || 3*t.left(row) > 2*int64(e.Timeout()))
 }
 
 // row returns the table's entry for a connection, or nil.
@@ -183,7 +178,7 @@ func alike(a, b connsync.Entry) bool {
 }
 
 // put adds or changes a connection. It reports whether it is new (see Change.New), and whether it is a
-// template that has got another real server.
+// template or UDP flow that has got another real server.
 func (t *Table) put(v *VIP, e connsync.Entry, hash uint64) (fresh, rerouted bool) {
 	deadline := uint32(t.now/time.Second) + grace + untimed
 	if s := e.Timeout(); s != 0 {
@@ -195,14 +190,14 @@ func (t *Table) put(v *VIP, e connsync.Entry, hash uint64) (fresh, rerouted bool
 	s := t.storeOf(e)
 	place := s.find(e, hash)
 	if place < 0 {
-		if s.len() >= t.maxOf(s) && !t.makeRoom(s, deadline) {
+		if s.len() >= t.maxOf(s) && !t.makeRoom(s, worthOf(e, deadline)) {
 			return false, false
 		}
 		place, fresh = s.add(e, hash), true
 		v.Conns++
 		v.Digest += digest(e)
 	} else if row := s.at(place); !alike(row, e) {
-		rerouted = e.IsTemplate() && row.Server() != e.Server()
+		rerouted = sticks(e) && row.Server() != e.Server()
 		// A connection keeps its real server and firewall mark. If they differ, the client has
 		// reused its port and the report of the close was lost or overtaken.
 		fresh = row.Server() != e.Server() || row.Mark() != e.Mark() || row.Closes() != e.Closes()
@@ -247,25 +242,6 @@ func (t *Table) maxOf(s store) int {
 		return maxOptioned
 	}
 	return t.most
-}
-
-// makeRoom removes the connection that ends first among a few, others each time, unless the new one
-// ends sooner still. So whoever floods a service displaces his own: a connection in use is told of
-// again and again, and one of UDP, or that closes, ends sooner than one that is established.
-func (t *Table) makeRoom(s store, deadline uint32) bool {
-	const few = 8
-	first := -1
-	for k := range uint64(few) {
-		place := int((t.full*few + k) % uint64(s.len()))
-		if d := s.at(place).Timeout(); d < deadline {
-			first, deadline = place, d
-		}
-	}
-	t.full++
-	if first >= 0 {
-		t.remove(s, first)
-	}
-	return first >= 0
 }
 
 func (t *Table) remove(s store, place int) {
@@ -314,13 +290,16 @@ func (t *Table) Apply(e cluster.Entry) (any, error) {
 	case claim:
 		t.claim(c)
 	case elapsed:
-		t.now += time.Duration(c)
-		if t.now-t.swept >= sweepEvery {
-			t.rev++
-			t.sweep()
-		}
+		t.elapse(time.Duration(c))
 	}
 	return nil, nil
+}
+
+func (t *Table) elapse(d time.Duration) {
+	if t.now += d; t.now-t.swept >= sweepEvery {
+		t.rev++
+		t.sweep()
+	}
 }
 
 // Outcome is what became of a batch.

@@ -91,8 +91,7 @@ func (c *Change) note(k int, fresh, rerouted bool) {
 // replaces another connection with the same addresses and ports.
 func (c *Change) New(k int) bool { return c.fresh[k/64]&(1<<(k%64)) != 0 }
 
-// Rerouted says whether connection k is a template that had another real server before. For an
-// active-active VIP it may also be a UDP flow.
+// Rerouted says whether connection k is a template or UDP flow that had another real server before.
 func (c *Change) Rerouted(k int) bool {
 	_, rerouted := slices.BinarySearch(c.rerouted, k)
 	return rerouted

@@ -34,6 +34,8 @@ type world struct {
 	active    bool              // the VIPs are active-active
 	committed func()            // called after each log entry, if set
 	trace     func(format string, args ...any)
+
+	clockStopped bool // the table's, as without a leader
 }
 
 type event struct {
@@ -65,10 +67,13 @@ type director struct {
 	here     map[netip.Addr]bool
 	buffer   []word // what the kernel has said in the last seconds
 	caught   bool
-	joined   bool          // this worker has
-	asked    uint64        // what is proposed and not answered
-	pending  int           // bytes that the kernel is to get
-	begunAt  time.Duration // the worker
+	flushed  uint64
+	scans    int
+	scanned  map[string]uint32 // the mark that a scan last found
+	joined   bool              // this worker has
+	asked    uint64            // what is proposed and not answered
+	pending  int               // bytes that the kernel is to get
+	begunAt  time.Duration     // the worker
 	tickAt   time.Duration
 	heardAt  time.Duration // the kernel's last word
 	givenAt  time.Duration // what it was given last
@@ -141,7 +146,7 @@ func (w *world) run(d time.Duration) {
 }
 
 func (w *world) second() {
-	if e := w.table.Elapsed(time.Second); e != nil {
+	if e := w.table.Elapsed(time.Second); e != nil && !w.clockStopped {
 		w.commit(logged{data: e})
 	}
 	w.after(time.Second, w.second)
@@ -174,7 +179,9 @@ func (w *world) judge(before int64) {
 		m := connsync.Entries(c.Entries, c.Count)
 		for e := m.Next(); e != nil; e = m.Next() {
 			key := string(appendKey(nil, e))
-			if e.Mark() < w.said[key] && !w.rivals {
+			// A scan must pass on what the owner's kernel has, even if a late injection has reopened it there.
+			scanned := w.loose[key] && w.named(c.From).scanned[key] == e.Mark()
+			if e.Mark() < w.said[key] && !w.rivals && !scanned {
 				w.Fatalf("%v: %s brings back the connection of %v to %v: word %d after %d", w.now, c.From,
 					e.Client(),
 					e.Virtual(), e.Mark(), w.said[key])
@@ -336,6 +343,13 @@ func (d *director) step(ev Event) {
 						d.step(Injected{a.Seq})
 					}
 				})
+			case Scan:
+				d.scan(a.ID)
+			case Probe:
+				d.tell(Heard{Marker: a.ID})
+			case Flushed:
+				d.trace("%s has flushed", d.name)
+				d.flushed = a.ID
 			case Caught:
 				d.trace("%s has caught up", d.name)
 				d.caught = true
@@ -445,13 +459,39 @@ func (d *director) says(list ...connsync.Conn) {
 		b = connsync.AppendEntry(b, e)
 	}
 	d.trace("%s's kernel says%s", d.name, conns{b, len(list)})
-	d.heardAt = max(d.heardAt, d.now+d.upTo(100*time.Millisecond)) // in order
+	d.tell(Heard{Entries: b, Count: len(list)})
+}
+
+// tell passes a message from the kernel to the relay, in order.
+func (d *director) tell(h Heard) {
+	d.heardAt = max(d.heardAt, d.now+d.upTo(100*time.Millisecond))
 	work := d.work
 	d.after(d.heardAt-d.now, func() {
 		if d.work == work { // else it was said again
-			d.step(Heard{Entries: b, Count: len(list), Seen: d.progress.Seen(d.now)})
+			h.Seen = d.progress.Seen(d.now)
+			d.step(h)
 		}
 	})
+}
+
+// scan lists the kernel's table.
+func (d *director) scan(id uint64) {
+	d.scans++
+	if d.scanned == nil {
+		d.scanned = map[string]uint32{}
+	}
+	h := Heard{Scanned: true, ScanEnd: id}
+	for _, key := range slices.Sorted(maps.Keys(d.kernel)) {
+		if c, has := d.has(key); has {
+			d.scanned[key] = c.Mark
+			if d.rivals && c.Mark < d.latest[key] { // the other owner saw it end, and this one still has it
+				d.loose[key] = true
+			}
+			c.Timeout = max(1, uint32((d.until[key]-d.now)/time.Second))
+			h.Entries, h.Count = connsync.AppendEntry(h.Entries, entry(d, c)), h.Count+1
+		}
+	}
+	d.tell(h)
 }
 
 func (d *director) host(fresh, kept bool) Host {

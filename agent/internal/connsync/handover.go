@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"quorate/api"
@@ -27,13 +26,17 @@ func (s *Service) AwaitHandover(ctx context.Context, moves []directors.Move) (la
 	if len(moves) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, handoverWait)
-	defer cancel()
+	limit := time.Now().Add(handoverWait)
 	h := handover{moves: moves, goals: map[string]int64{}}
 	for {
-		if late = h.poll(s.states(ctx, everyone)); len(late) == 0 {
-			return nil
+		states := s.states(ctx, everyone)
+		late, hopeless := h.poll(states)
+		if len(late) == hopeless || time.Now().After(limit) {
+			return late
 		}
+		flushing, cancel := context.WithDeadline(ctx, limit)
+		h.flushed(s.flush(flushing, states, h.awaits))
+		cancel()
 		if !pulse.Sleep(ctx, handoverPoll) {
 			return late
 		}
@@ -47,35 +50,74 @@ type handover struct {
 	goals map[string]int64 // by old owner: the revision that includes all its connections
 }
 
-// poll returns a message for each new owner that lacks connections. Directors without connection
-// sync are not waited for.
-func (h *handover) poll(answers []api.Answer[api.Flows]) (late []string) {
-	h.polls++
-	of := map[string]api.Flows{}
+// awaits reports whether a director is an old owner that has not flushed yet.
+func (h *handover) awaits(name string) bool {
+	_, known := h.goals[name]
+	return !known && slices.ContainsFunc(h.moves, func(m directors.Move) bool { return m.From == name })
+}
+
+func (h *handover) flushed(answers []api.Answer[api.Flows]) {
 	for _, a := range answers {
-		if a.Err == nil && a.Got.Off == "" {
+		if a.Err == nil && a.Got.Flushed {
+			h.goals[a.Node] = a.Got.Rev
+		}
+	}
+}
+
+// poll returns a message for each new owner that lacks connections, and how many of those are not worth
+// waiting for. Directors without connection sync are not waited for.
+func (h *handover) poll(answers []api.Answer[api.Flows]) (late []string, hopeless int) {
+	h.polls++
+	of, silent := map[string]api.Flows{}, map[string]bool{}
+	for _, a := range answers {
+		if silent[a.Node] = a.Err != nil; a.Err == nil && a.Got.Off == "" {
 			of[a.Node] = a.Got
 		}
 	}
+	judged := map[[2]string]bool{}
 	for _, m := range h.moves {
 		from, shares := of[m.From]
 		to, takes := of[m.To]
-		if !shares || !takes ||
-			slices.ContainsFunc(late, func(l string) bool { return strings.HasPrefix(l, m.To+" ") }) {
+		if !takes || judged[[2]string{m.From, m.To}] {
 			continue
 		}
-		if _, known := h.goals[m.From]; !known && from.Joined && (from.Waiting == 0 || h.polls >= busyPolls) {
-			h.goals[m.From] = from.Rev
-		}
-		switch goal, known := h.goals[m.From]; {
-		case !from.Joined:
-			late = append(late, fmt.Sprintf("%s did not receive the open connections, because connection "+
-				"sync is not working on the old owner %s", m.To, m.From))
-		case !to.Joined || !to.Caught:
-			late = append(late, m.To+" has just started and has not finished its initial connection sync")
-		case !known || to.Injected < goal:
-			late = append(late, m.To+" did not receive the latest connections in time")
+		judged[[2]string{m.From, m.To}] = true
+		if silent[m.From] {
+			hopeless++
+			late = append(late, fmt.Sprintf("%s may lack the latest connections, because the old owner %s "+
+				"does not answer", m.To, m.From))
+		} else if shares {
+			if why := h.lacks(m, from, to); why != "" {
+				late = append(late, why)
+			}
 		}
 	}
-	return late
+	return late, hopeless
+}
+
+// lacks says which connections the new owner of a move lacks, or returns "".
+func (h *handover) lacks(m directors.Move, from, to api.Flows) string {
+	// An older release cannot flush. Its queue is the best evidence.
+	if h.awaits(m.From) && !from.Serves && from.Joined && (from.Waiting == 0 || h.polls >= busyPolls) {
+		h.goals[m.From] = from.Rev
+	}
+	switch goal, known := h.goals[m.From]; {
+	case !from.Joined:
+		return fmt.Sprintf("%s did not receive the open connections, because connection sync is not working "+
+			"on the old owner %s", m.To, m.From)
+	case !to.Joined || !to.Caught:
+		return m.To + " has just started and has not finished its initial connection sync"
+	case !known && from.Scan != nil:
+		return fmt.Sprintf("%s may lack any idle connection, because %s is still reading its IPVS table "+
+			"(%d entries read, %d were not synced)", m.To, m.From, from.Scan.Read, from.Scan.Missing)
+	case !known && from.Waiting > 0:
+		return fmt.Sprintf("%s did not receive %s that %s has yet to send", m.To,
+			api.Plural(from.Waiting, "connection"), m.From)
+	case !known:
+		return fmt.Sprintf("%s may lack the latest connections, because the kernel or the checker worker of %s "+
+			"has stopped reporting them", m.To, m.From)
+	case to.Injected < goal:
+		return m.To + " did not receive the latest connections in time"
+	}
+	return ""
 }

@@ -47,7 +47,7 @@ func New(self *local.Self, store *localstore.Manager, w *workers.Set, f *fleet.M
 	s.Sharing = flows.New(flows.Config{Self: self.Name(), Open: s.openLog, Caught: s.initialSyncDone,
 		Logger:   self.Log.With("part", "flows"),
 		Behind:   func() { w.NotifyVRRP(supervisor.Message{Kind: supervisor.KindBehind}) },
-		Complete: s.answer,
+		Complete: s.answer, FlushOwners: s.flushOwners,
 		Send: func(f supervisor.Flows) error {
 			return w.Send(workers.Checker, supervisor.Message{Kind: supervisor.KindFlows, Flows: &f})
 		}})

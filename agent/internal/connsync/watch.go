@@ -22,6 +22,7 @@ const watchInterval = 5 * time.Second
 func (s *Service) Watch(ctx context.Context) {
 	var last api.Flows
 	behind, wasInSync := false, false
+	var own unsynced
 	buckets := 0 // hash buckets of IPVS; 0 while unknown
 	for pulse.Sleep(ctx, pulse.Next(watchInterval)) {
 		now := s.Sharing.Status()
@@ -36,6 +37,7 @@ func (s *Service) Watch(ctx context.Context) {
 			c.Todo = "clusterctl sync status"
 		}
 		s.self.SetCondition(c, "connection sync")
+		s.self.SetCondition(own.check(last, now), "connection sync")
 		if buckets == 0 && now.Conns > 0 {
 			head, _ := os.ReadFile("/proc/net/ip_vs")
 			buckets = hashBuckets(string(head))

@@ -18,7 +18,10 @@ type Flows struct {
 	Injected   *flows.Injected   `json:"injected,omitempty"`
 	// connections that the checker worker has not passed on since its start, by the reason
 	Dropped map[string]uint64 `json:"dropped,omitempty"`
+	Gap     bool              `json:"gap,omitempty"` // with Dropped: the kernel's own reports are among the new ones
 
+	Scan   *flows.Scan   `json:"scan,omitempty"`
+	Probe  *flows.Probe  `json:"probe,omitempty"`
 	Inject *flows.Inject `json:"inject,omitempty"`
 	// up to which Seq the cluster worker has taken what was heard; it gets no more than a bit ahead
 	Took uint64 `json:"took,omitempty"`

@@ -34,6 +34,7 @@ func Kinds() []EventKind {
 		"flows.behind",
 		"flows.caught",
 		"flows.crowded",
+		"flows.unsynced",
 		"host.error",
 		"host.recovered",
 		"host.repaired",

@@ -78,6 +78,8 @@ const (
 	EventFlowsCaught EventKind = "flows.caught"
 	// The IPVS connection hash table is too small for the number of connections. Raise conn_tab_bits.
 	EventFlowsCrowded EventKind = "flows.crowded"
+	// This director has connections that are not synced to the others, and would break in a failover.
+	EventFlowsUnsynced EventKind = "flows.unsynced"
 	// An operation on this host failed and will be retried.
 	EventHostError EventKind = "host.error"
 	// The operation reported by host.error works again.

@@ -89,21 +89,31 @@ func (k *Kernel) syncConn(c *ipvsConn, wait time.Duration) {
 
 func (k *Kernel) sendConn(c *ipvsConn, wait time.Duration) {
 	c.synced, c.syncedState = k.now(), c.state
+	k.queueSync(k.describe(c, wait))
+}
+
+func (k *Kernel) describe(c *ipvsConn, wait time.Duration) connsync.Conn {
 	flags := forwards[c.fwd]
 	if k.lvs.sloppy && c.state != stateEstablished { // Linux always sets it, but it matters only with several writers
 		flags |= connsync.Inactive
 	}
-	k.queueSync(connsync.Conn{Protocol: wire.ProtoTCP, Flags: flags, State: c.state,
+	return connsync.Conn{Protocol: wire.ProtoTCP, Flags: flags, State: c.state,
 		Client:  c.key.client,
-		Virtual: c.key.virtual, Server: c.dest.dest, Timeout: uint32(max(wait, time.Second) / time.Second)})
+		Virtual: c.key.virtual, Server: c.dest.dest, Timeout: uint32(max(wait, time.Second) / time.Second)}
 }
 
-// SyncAll sends all existing connections, like a read of /proc/net/ip_vs_conn.
-func (k *Kernel) SyncAll() {
+// SyncTakes is the longest that a report takes to reach user space.
+func SyncTakes() time.Duration { return syncDelay.Max }
+
+// Dump returns all existing connections, like a read of /proc/net/ip_vs_conn.
+func (k *Kernel) Dump() (entries []byte, count int) {
 	for _, key := range sortedConns(k.lvs) {
 		c := k.lvs.conns[key]
-		k.sendConn(c, c.until-k.now())
+		if e, err := k.describe(c, c.until-k.now()).Entry(); err == nil {
+			entries, count = connsync.AppendEntry(entries, e), count+1
+		}
 	}
+	return entries, count
 }
 
 func sortedConns(l *ipvsState) []connKey {

@@ -103,6 +103,8 @@ func kernelState(n api.SyncNode) string {
 		return "not syncing: " + n.Node + " has just started or cannot reach the other directors"
 	case !n.Caught:
 		return "initial sync"
+	case n.Scan != nil:
+		return fmt.Sprintf("looking for unsynced connections: %d read, %d found", n.Scan.Read, n.Scan.Missing)
 	case n.Again:
 		return "full resync in progress (normal after a real server comes back up)"
 	case n.Lacks == 1:

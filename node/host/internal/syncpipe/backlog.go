@@ -23,6 +23,7 @@ type backlog struct {
 	list        []batch
 	taken, sent int // lengths of the acknowledged and the sent prefix of list
 	ahead       int // bytes sent but not acknowledged
+	waiting     int // bytes not sent
 	size        int // bytes of all
 	seq         uint64
 }
@@ -38,9 +39,14 @@ func (h *backlog) put(now time.Duration, c flows.Heard) (lost int) {
 	h.seq++
 	h.list = append(h.list, batch{h.seq, now, c})
 	h.size += len(c.Entries)
+	h.waiting += len(c.Entries)
 	for h.size > maxBuffered {
 		if h.sent == 0 {
-			lost += h.list[0].conns.Count
+			first, next := h.list[0].conns, &h.list[1].conns // one batch is far below the limit
+			lost, h.waiting = lost+first.Count, h.waiting-len(first.Entries)
+			if next.ScanEnd == 0 {
+				next.ScanEnd, next.ScanFailed = first.ScanEnd, first.ScanFailed
+			}
 		}
 		h.dropFirst()
 	}
@@ -77,6 +83,7 @@ func (h *backlog) next() *batch {
 	b := h.list[h.sent]
 	h.sent++
 	h.ahead += len(b.conns.Entries)
+	h.waiting -= len(b.conns.Entries)
 	return &b
 }
 
@@ -91,7 +98,8 @@ func (h *backlog) took(seq uint64) {
 func (h *backlog) forget(vips []netip.Addr) {
 	for k := range h.list[:h.sent] {
 		old := h.list[k].conns
-		left := flows.Heard{Seen: old.Seen}
+		left := old
+		left.Entries, left.Count = nil, 0
 		m := connsync.Entries(old.Entries, old.Count)
 		for e := m.Next(); e != nil; e = m.Next() {
 			if !slices.Contains(vips, e.Virtual().Addr()) {
@@ -107,5 +115,11 @@ func (h *backlog) forget(vips []netip.Addr) {
 	}
 }
 
-// rewind marks all batches as unsent.
-func (h *backlog) rewind() { h.taken, h.sent, h.ahead = 0, 0, 0 }
+// rewind marks all batches as unsent, for another relay. It numbers its scans and probes anew.
+func (h *backlog) rewind() {
+	h.taken, h.sent, h.ahead, h.waiting = 0, 0, 0, h.size
+	for k := range h.list {
+		c := &h.list[k].conns
+		c.ScanEnd, c.ScanFailed, c.Marker = 0, false, 0
+	}
+}

@@ -129,6 +129,9 @@ func (k *syncConns) Arrived(vips []netip.Addr) error {
 	return k.in(func() error { return kernel.Arrived(vips) })
 }
 
+// RemoveArrived undoes Arrived.
+func (k *syncConns) RemoveArrived() error { return k.in(kernel.RemoveArrived) }
+
 // Kick is the last user of the table, and closes it.
 func (k *syncConns) Kick(ctx context.Context) error {
 	return errors.Join(k.Sync.Kick(ctx, k.table), k.table.Close())
@@ -195,7 +198,7 @@ func (f *Manager) start() {
 	f.pipe.known.Store(f.want.Known)
 	f.pipe.setActive(f.host.Active)
 	f.pipe.restart(f.greeting(true))
-	f.pipe.run(f.bg, !f.kept, func(p *pipe, err error) { f.cfg.Do(func() { f.broke(p, err) }) })
+	f.pipe.run(f.bg, func(p *pipe, err error) { f.cfg.Do(func() { f.broke(p, err) }) })
 	f.cfg.Log.Info("connection sync is on")
 }
 
@@ -222,7 +225,10 @@ func (f *Manager) stop(why string) {
 
 func (f *Manager) end() {
 	if f.pipe != nil {
-		f.pipe.end()
+		// The pipe deletes its private service as it ends, and any deletion can make the kernel close the
+		// connections of removed real servers. So it ends after the table changes that are queued.
+		end := f.pipe.end
+		f.cfg.Table.Do(func(ipvs.Backend) { end() })
 		f.ended, f.pipe = f.pipe.ended, nil
 	}
 }

@@ -24,7 +24,6 @@ const (
 	readSize   = 32 << 10 // bytes of entries per message, before base64
 	// batchDelay batches entries, so that a busy kernel does not wake this process for each one.
 	batchDelay = 2 * time.Millisecond
-	dumpLimit  = 10 * time.Second // for dumping existing connections
 	// leftLimit bounds the search for half-open connections when their VIP leaves. With flows.LastWords
 	// it stays below the second for which the next owner waits.
 	leftLimit  = 600 * time.Millisecond
@@ -42,8 +41,11 @@ type kernelConns interface {
 	Inject(ctx context.Context, entries []byte, count int) error
 	Dump(ctx context.Context, take func(entries []byte, count int)) error
 	Kick(ctx context.Context) error
+	Mark() (uint32, error)
+	Marked() uint32
 	Lost() (unread, garbled uint64)
 	Arrived(vips []netip.Addr) error // see kernel.Arrived
+	RemoveArrived() error
 	Close() error
 }
 
@@ -57,6 +59,8 @@ type pipe struct {
 	ended  chan struct{}
 	wake   chan struct{} // there is something to send
 	work   chan struct{} // there is something to inject
+	asked  chan struct{} // there is something to scan
+	came   chan struct{} // there are arrivals
 
 	mu       sync.Mutex
 	outbox   []supervisor.Flows // sent before any entries
@@ -68,13 +72,18 @@ type pipe struct {
 	readers  int            // counts cluster worker restarts; replies to an earlier one are dropped
 	greeted  int            // the last reader that was sent its greeting, which is never delayed
 	dropped  map[string]uint64
-	counted  bool // dropped has changed
+	counted  bool         // dropped has changed
+	gap      bool         // by reports of the kernel
+	scan     uint64       // the ID of the wanted scan; 0: none
+	probes   []probe      // the oldest first
+	arrivals []netip.Addr // see suppressResets
 }
 
 // Reasons for dropping entries.
 const (
 	dropUnread  = "the cluster worker is not reading the updates"
 	dropUnknown = "the connections belong to a service or real server that this director does not have"
+	dropForeign = "the kernel has connections of a service or real server that is not in the configuration"
 	dropGarbled = "the sync messages are malformed"
 	dropBusy    = "the kernel sent updates faster than the checker worker could read them"
 	dropVersion = "the kernel's messages cannot be read: is net.ipv4.vs.sync_version 1?"
@@ -82,29 +91,22 @@ const (
 
 func newPipe(conn *supervisor.Conn, c kernelConns) *pipe {
 	return &pipe{conn: conn, conns: c, wake: make(chan struct{}, 1), work: make(chan struct{}, 1),
-		ended:   make(chan struct{}),
+		asked: make(chan struct{}, 1), came: make(chan struct{}, 1), ended: make(chan struct{}),
 		dropped: map[string]uint64{}}
 }
 
-// run starts the pipe. With first, it begins by dumping the existing connections. It calls broke if
-// the pipe fails.
-func (p *pipe) run(bg context.Context, first bool, broke func(*pipe, error)) {
+// run starts the pipe. It calls broke if the pipe fails.
+func (p *pipe) run(bg context.Context, broke func(*pipe, error)) {
 	ctx, cancel := context.WithCancel(bg)
 	p.end = cancel
 	var wg sync.WaitGroup
-	for _, f := range []func(context.Context) error{p.read, p.inject, p.write, p.conns.Kick} {
+	for _, f := range []func(context.Context) error{p.read, p.inject, p.write, p.scans,
+		p.suppressResets, p.conns.Kick} {
 		wg.Go(func() {
 			if err := f(ctx); ctx.Err() == nil {
 				cancel()
 				broke(p, err)
 			}
-		})
-	}
-	if first {
-		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, dumpLimit)
-			defer cancel()
-			_ = p.conns.Dump(ctx, p.forward) // the kernel reports the rest when they are next used
 		})
 	}
 	go func() {
@@ -148,18 +150,9 @@ func (p *pipe) restart(greeting []supervisor.Flows) {
 	defer p.mu.Unlock()
 	p.readers++
 	p.outbox, p.injects, p.counted = greeting, nil, len(p.dropped) > 0
+	p.scan, p.probes = 0, nil
 	p.heard.rewind()
 	nowait.Signal(p.wake)
-}
-
-// arrived handles VIPs that have moved to this host. Buffered entries for them are dropped, because
-// another director has updated those connections since.
-func (p *pipe) arrived(vips []netip.Addr) {
-	// This fails without nftables, which was logged. Clients may then be reset.
-	go func() { _ = p.conns.Arrived(vips) }()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.heard.forget(vips)
 }
 
 // left handles VIPs that have moved away. The kernel reports a half-open connection only at the
@@ -183,7 +176,7 @@ func (p *pipe) left(vips []netip.Addr) {
 					closed.Entries, closed.Count = connsync.AppendEntry(closed.Entries, e), closed.Count+1
 				}
 			}
-			p.forward(half.Entries, half.Count)
+			p.forward(half.Entries, half.Count, false)
 			p.renew(closed)
 		})
 	}()
@@ -202,6 +195,13 @@ func (p *pipe) receive(f supervisor.Flows) {
 	if f.Inject != nil && len(p.injects) < maxInjects {
 		p.injects = append(p.injects, *f.Inject)
 	}
+	if f.Scan != nil {
+		p.scan = f.Scan.ID
+		nowait.Signal(p.asked)
+	}
+	if f.Probe != nil {
+		p.sendMarker(f.Probe.ID)
+	}
 	p.heard.took(f.Took)
 	p.mu.Unlock()
 	nowait.Signal(p.work)
@@ -215,15 +215,20 @@ func (p *pipe) housekeep() {
 	now := clock.Instant()
 	p.heard.trim(now)
 	p.progress.Tick(now)
+	p.countLost()
+}
+
+// countLost sends the counters of dropped entries if they have changed. mu is held.
+func (p *pipe) countLost() {
 	unread, garbled := p.conns.Lost()
 	for why, n := range map[string]uint64{dropBusy: unread, dropVersion: garbled} {
 		if n != p.dropped[why] {
-			p.dropped[why], p.counted = n, true
+			p.dropped[why], p.counted, p.gap = n, true, true
 		}
 	}
 	if p.counted {
-		p.counted = false
-		p.outbox = append(p.outbox, supervisor.Flows{Dropped: maps.Clone(p.dropped)})
+		p.outbox = append(p.outbox, supervisor.Flows{Dropped: maps.Clone(p.dropped), Gap: p.gap})
+		p.counted, p.gap = false, false
 		nowait.Signal(p.wake)
 	}
 }
@@ -244,37 +249,55 @@ func (p *pipe) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		p.forward(b, count)
+		p.forward(b, count, false)
+		p.forwardMarker(p.conns.Marked())
 		pulse.Sleep(ctx, batchDelay)
 	}
 }
 
 // forward queues kernel entries for the cluster worker, except those of unknown services.
-func (p *pipe) forward(b []byte, count int) {
-	var h flows.Heard
+func (p *pipe) forward(b []byte, count int, scanned bool) {
+	h := flows.Heard{Scanned: scanned}
 	var renewed flows.Inject
+	foreign := 0
 	known, m := p.known.Load(), connsync.Entries(b, count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		given := e.IsTemplate() && e.Flags()&connsync.Synced != 0
-		if e, ok := e.Clean(); ok && known.Complete(e) {
-			if given && known.Renew(e) {
-				renewed.Entries = connsync.AppendEntry(renewed.Entries, e)
-				renewed.Count++
-			}
-			h.Entries = connsync.AppendEntry(h.Entries, e)
-			h.Count++
+		e, ok := e.Clean()
+		if !ok {
+			continue
 		}
+		if !known.Complete(e) {
+			foreign++
+			continue
+		}
+		if given && known.Renew(e) {
+			renewed.Entries = connsync.AppendEntry(renewed.Entries, e)
+			renewed.Count++
+		}
+		h.Entries = connsync.AppendEntry(h.Entries, e)
+		h.Count++
+	}
+	if !scanned { // a scan meets the same entries again
+		p.drop(dropForeign, foreign)
 	}
 	if h.Count > 0 {
 		p.mu.Lock()
-		now := clock.Instant()
-		h.Seen = max(0, p.progress.Seen(now))
-		lost := p.heard.put(now, h)
+		p.queue(h)
 		p.mu.Unlock()
 		p.renew(renewed)
-		p.drop(dropUnread, lost)
-		nowait.Signal(p.wake)
 	}
+}
+
+// queue appends to the messages for the relay, which stay in order. mu is held.
+func (p *pipe) queue(h flows.Heard) {
+	now := clock.Instant()
+	h.Seen = max(0, p.progress.Seen(now))
+	if lost := p.heard.put(now, h); lost > 0 {
+		p.dropped[dropUnread] += uint64(lost)
+		p.counted, p.gap = true, true
+	}
+	nowait.Signal(p.wake)
 }
 
 // renew reinjects this host's own entries with a new timeout.
@@ -381,7 +404,7 @@ func (p *pipe) allowed(b []byte, injects []flows.Inject) (all []byte, count int)
 	for _, o := range injects {
 		m := connsync.Entries(o.Entries, o.Count)
 		for e := m.Next(); e != nil; e = m.Next() {
-			if e, ok := e.Clean(); !ok || !known.Complete(e) {
+			if e, ok := e.Clean(); !ok || !known.Bind(e) {
 				refused++
 			} else {
 				p.shorten(e)

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +24,9 @@ type fakeConns struct {
 	out, in  chan []byte
 	has      []byte // already
 	dumpTime time.Duration
+
+	marks, marked atomic.Uint32
+	suppresses    atomic.Bool
 }
 
 func (f *fakeConns) Read(b []byte) ([]byte, int, error) {
@@ -47,7 +51,19 @@ func (f *fakeConns) Dump(_ context.Context, take func([]byte, int)) error {
 	return nil
 }
 
-func (f *fakeConns) Arrived([]netip.Addr) error { return nil }
+func (f *fakeConns) Mark() (uint32, error) { return f.marks.Add(1), nil }
+
+func (f *fakeConns) Marked() uint32 { return f.marked.Load() }
+
+func (f *fakeConns) Arrived([]netip.Addr) error {
+	f.suppresses.Store(true)
+	return nil
+}
+
+func (f *fakeConns) RemoveArrived() error {
+	f.suppresses.Store(false)
+	return nil
+}
 
 func (f *fakeConns) Lost() (unread, garbled uint64) { return 7, 0 }
 
@@ -86,7 +102,7 @@ virtual_server 10.0.0.100 80 {
 }`))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	p.run(ctx, true, func(_ *pipe, err error) { t.Errorf("it broke: %v", err) })
+	p.run(ctx, func(_ *pipe, err error) { t.Errorf("it broke: %v", err) })
 	defer p.end()
 	next := func() *supervisor.Flows {
 		t.Helper()
@@ -131,7 +147,7 @@ virtual_server 10.0.0.100 80 {
 		t.Fatalf("%+v", f)
 	}
 	p.housekeep()
-	if f := other(); f.Dropped[dropUnknown] != 1 || f.Dropped[dropBusy] != 7 {
+	if f := other(); f.Dropped[dropUnknown] != 1 || f.Dropped[dropForeign] != 1 || f.Dropped[dropBusy] != 7 || !f.Gap {
 		t.Errorf("%+v", f)
 	}
 }
@@ -152,7 +168,7 @@ func TestLeft(t *testing.T) {
 	p := newPipe(ours, k)
 	service := "virtual_server %s 80 {\n lb_kind DR\n protocol TCP\n real_server 10.0.0.1 80 {\n }\n}\n"
 	p.known.Store(workertest.FlowServices(t, fmt.Sprintf(service+service, "10.0.0.100", "10.0.0.101")))
-	p.run(t.Context(), false, func(_ *pipe, err error) { t.Errorf("it broke: %v", err) })
+	p.run(t.Context(), func(_ *pipe, err error) { t.Errorf("it broke: %v", err) })
 	defer p.end()
 	k.dumpTime = 100 * time.Millisecond
 	began := time.Now()
@@ -189,7 +205,7 @@ func TestClosedEntriesExpire(t *testing.T) {
 	p := newPipe(ours, k)
 	p.known.Store(workertest.FlowServices(t,
 		"virtual_server 10.0.0.100 80 {\n lb_kind DR\n protocol TCP\n real_server 10.0.0.1 80 {\n }\n}\n"))
-	p.run(t.Context(), false, func(_ *pipe, err error) { t.Errorf("it broke: %v", err) })
+	p.run(t.Context(), func(_ *pipe, err error) { t.Errorf("it broke: %v", err) })
 	defer p.end()
 	expect := func(when string, want []byte) {
 		t.Helper()
@@ -223,7 +239,7 @@ virtual_server 10.0.0.100 80 {
   real_server 10.0.0.1 80 {
   }
 }`))
-	p.run(t.Context(), false, func(_ *pipe, err error) { t.Errorf("it broke: %v", err) })
+	p.run(t.Context(), func(_ *pipe, err error) { t.Errorf("it broke: %v", err) })
 	defer p.end()
 	own := connTo(t, 0, "10.0.0.100:80", "10.0.0.1:80", connsync.Template|3)
 	want := slices.Clone(own)
@@ -328,7 +344,7 @@ func TestActiveVIP(t *testing.T) {
 		time.Sleep(650 * time.Millisecond)
 		p.housekeep()
 	}
-	p.forward(closed, 1)
+	p.forward(closed, 1, false)
 	if got := p.heard.next().conns.Seen; got != 7 {
 		t.Errorf("the report has revision %d, want 7", got)
 	}

@@ -1,0 +1,63 @@
+package flows
+
+import (
+	"maps"
+	"net/netip"
+
+	"quorate/api"
+	"quorate/cluster/flows"
+)
+
+// Status is what this director knows.
+func (s *Sharing) Status() api.Flows {
+	s.mu.Lock()
+	log, relay := s.log, s.relay
+	st := api.Flows{Off: s.off, Caught: s.caught, Dropped: map[string]uint64{}}
+	maps.Copy(st.Dropped, s.kernel)
+	s.mu.Unlock()
+	if log == nil {
+		if st.Off == "" {
+			st.Off = "the checker worker has not yet reported whether it supports connection sync"
+		}
+		return st
+	}
+	st.Joined = log.Joined()
+	log.View(func(t *flows.Table) {
+		s.state.Lock()
+		defer s.state.Unlock()
+		st.Rev, st.Injected, st.Conns, st.Marks = t.Rev(), relay.Injected(), t.Len(), t.Marks()
+		st.Waiting = relay.Waiting(netip.Addr{})
+		st.Serves, st.Displaced = relay.Serves(), t.Displaced()
+		if state, scanning := relay.Scanning(); scanning {
+			st.Scan = &state
+		}
+		for _, v := range t.VIPs() {
+			st.VIPs = append(st.VIPs, api.FlowsVIP{VIP: v.Addr, Owner: v.Owner, Released: v.Released,
+				Epoch: v.Epoch,
+				Conns: v.Conns, Digest: v.Digest, Here: relay.Here(v.Addr), Waiting: relay.Waiting(v.Addr)})
+		}
+		drops(st.Dropped, relay.Drops(), t.Full())
+	})
+	return st
+}
+
+// drops names what the relay has not passed on.
+func drops(to map[string]uint64, d flows.Drops, full uint64) {
+	for _, r := range []struct {
+		n   uint64
+		why string
+	}{
+		{d.Refreshes, "overload: refreshes dropped"},
+		{d.New, "overload: new connections dropped"},
+		{d.Closed, "overload: closed connections dropped"},
+		{d.Elsewhere, "the connections' VIP is not on this host"},
+		{d.Stale, "another director has taken over the connections' VIP"},
+		{d.Superseded, "another director has newer information"},
+		{d.Garbled, "they cannot be read"},
+		{full, "the connection table is full"},
+	} {
+		if r.n > 0 {
+			to[r.why] += r.n
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package flows
+
+import (
+	"slices"
+	"time"
+
+	"quorate/ipvs/connsync"
+)
+
+// scan repairs lost reports. The kernel reports an idle connection only once, so after any loss the Relay
+// has the kernel's whole table read, in the background and for as long as that takes.
+//
+// The kernel lists its table by position, so a pass skips some entries while others come and go. Passes
+// are repeated while each finds less than half as many unknown entries as the one before. The rest are
+// connections whose first report is still on its way.
+type scan struct {
+	id            uint64 // of the last Scan
+	running       bool
+	began, next   time.Duration // next is the earliest time for another pass
+	read          int           // entries in this pass
+	found, before int           // unknown entries in this pass, and in the one that it repeats
+	missing       int           // those of all earlier passes
+}
+
+// ScanState is the progress of the search for connections that the table lacks.
+type ScanState struct {
+	Read    int `json:"read"`    // entries of the kernel, in the current pass
+	Missing int `json:"missing"` // how many the table lacked, in all passes so far
+	// Repair says that reports were lost in an overload. Otherwise a worker or the table is new.
+	Repair bool `json:"repair,omitempty"`
+}
+
+// scanRest is the least pause after a scan, so that a lasting overload does not cause one after the other.
+const scanRest = 10 * time.Second
+
+// Scanning reports whether the kernel may have connections that the table lacks.
+func (r *Relay) Scanning() (state ScanState, scanning bool) {
+	pending := func(a *address) bool { return a.here && (a.unread || a.reading) }
+	return ScanState{Read: r.scan.read, Missing: r.scan.missing + r.scan.found, Repair: r.overloaded},
+		pending(r.rest) || slices.ContainsFunc(r.moving, pending)
+}
+
+// workerStarted handles the start of either worker, which loses the reports of that moment. Connections
+// without an owner are in every kernel, so those are only read if the kernel has not been syncing.
+func (r *Relay) workerStarted(h Host) {
+	for _, a := range r.moving {
+		a.unread, a.reading = true, false
+	}
+	ownerless := len(h.Active) > 0 || len(h.Moving) == 0
+	r.rest.unread, r.rest.reading = r.rest.unread || r.rest.reading || h.Fresh && !h.Kept && ownerless, false
+	r.scan = scan{id: r.scan.id}
+}
+
+// rescan handles the loss of reports or rows of any address.
+func (r *Relay) rescan() {
+	for _, a := range r.addresses() {
+		a.unread = a.unread || a.here
+	}
+}
+
+// compareTables handles a new group whose table is older than the one that this director had.
+func (r *Relay) compareTables(t, had *Table) {
+	if had == nil {
+		return
+	}
+	for _, a := range r.addresses() {
+		now, was := t.VIP(a.table.Addr), had.VIP(a.table.Addr)
+		older := now.Epoch < was.Epoch || now.Epoch == was.Epoch && t.said(r.self, now.Addr) < had.said(r.self, now.Addr)
+		a.unread = a.unread || a.here && older
+	}
+}
+
+// readable reports whether a scan for an address can begin. It waits until the kernel has the former owner's
+// last reports, and for room in the queues. Only the first one for rest begins at once, before the kernel has any copies.
+func (r *Relay) readable(a *address) bool {
+	if !a.unread || !a.here || !a.mine {
+		return false
+	}
+	return a == r.rest && !r.sink.began || r.joined && r.sink.sure >= r.t.claimed && r.all.total() < maxQueued/2
+}
+
+func (r *Relay) nextScan() (at time.Duration, ok bool) {
+	return r.scan.next, !r.scan.running && (r.readable(r.rest) || slices.ContainsFunc(r.moving, r.readable))
+}
+
+func (r *Relay) startScan() {
+	if at, ok := r.nextScan(); !ok || r.now < at {
+		return
+	}
+	for _, a := range r.addresses() {
+		if r.readable(a) {
+			a.unread, a.reading = false, true
+		}
+	}
+	r.scan = scan{id: r.scan.id + 1, running: true, began: r.now, before: r.scan.before, missing: r.scan.missing}
+	r.actions = append(r.actions, Scan{ID: r.scan.id})
+}
+
+// discovers reports whether a scanned entry tells the table something. The kernel's list has neither all
+// flags nor the firewall mark, so only the server, the state and the time are compared.
+func (r *Relay) discovers(e connsync.Entry) bool {
+	r.scan.read++
+	var space keySpace
+	a, key, row := r.addressOf(e), appendKey(space[:0], e), r.t.row(e)
+	switch {
+	case a != r.rest && (!a.here || !a.reading) || e.Opens() || r.sink.reroutes.has(e):
+		return false
+	case a.items[string(key)] != nil || r.asked != nil && r.asked.keys[string(key)] != nil:
+		return false
+	case row == nil:
+	case a == r.rest: // this kernel's entry may be an outdated copy
+		return false
+	case e.Closes(): // an injection may have caused that, and the copies are better kept
+		return false
+	case row.Server() != e.Server():
+		if e.IsTemplate() { // the table has the one that was used last
+			return false
+		}
+	case !row.Closes() && r.t.left(row)+int64(maxLag/time.Second) >= int64(e.Timeout()):
+		return false
+	}
+	if !e.Closes() {
+		r.scan.found++
+	}
+	return true
+}
+
+// endScan handles the end of a pass, if h has one.
+func (r *Relay) endScan(h Heard) {
+	s := &r.scan
+	if !s.running || h.ScanEnd != s.id {
+		return
+	}
+	repeat := s.found > 0 && (s.before == 0 || 2*s.found < s.before)
+	for _, a := range r.addresses() {
+		a.unread, a.reading = a.unread || a.reading && (repeat || h.ScanFailed), false
+	}
+	if repeat && !h.ScanFailed {
+		*s = scan{id: s.id, before: s.found, missing: s.missing + s.found}
+		return
+	}
+	*s = scan{id: s.id, next: r.now + max(scanRest, r.now-s.began)}
+	if _, scanning := r.Scanning(); !scanning {
+		r.overloaded = false
+	}
+}
