@@ -43,7 +43,9 @@ var quietTests = []string{"TestThreeDirectors", "TestFastTakeover", "TestStandal
 
 // seconds lists how long tests run, where that affects their order. Scenarios state it themselves.
 var seconds = map[string]time.Duration{
-	"TestConnectionsSurvive/form": 1000, // first, because a guest waits for it
+	// First, because a guest waits for them.
+	"TestConnectionsSurvive/form": 1000, "TestSyncOverTime/form": 1000, "TestSyncAcrossRestart/form": 1000,
+	"TestSyncBeforePlannedMove/form": 1000, "TestSyncOfExistingTable/form": 1000,
 
 	"TestPushesSurviveKills": 150, "TestLossAndLoad": 100, "TestOneMessageForAll": 95, "TestVerdict": 90,
 	"TestPushesHurtNobody": 80, "TestBadPushes": 80, "TestDamagedStateFile": 70, "TestCutOffOwner": 70,
@@ -54,7 +56,7 @@ var seconds = map[string]time.Duration{
 	"TestManual/docs-examples-postgres.md": 40, "TestDroppedDirectorReturns": 45, "TestVIPProbe": 45,
 	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
-	"TestFromOneHostToThree": 90, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
+	"TestSyncOverTime": 140, "TestFromOneHostToThree": 90, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
 	"TestECMPConnections/sequence-frr": 100, "TestECMPHealth/cuts-bird": 80, "TestECMPShares/2-bird": 60,
 	"TestECMPWithoutSync/control-bird": 60, "TestECMPOwnerWithNAT/power-frr": 40,
 	"TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,
