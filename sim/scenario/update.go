@@ -46,7 +46,7 @@ func Update(name, file string, outputs map[int]string) (string, error) {
 			case lang.isStep(line) && !strings.Contains("\n"+out, "\n"+line+"\n"):
 				return "", fmt.Errorf("%s:%d: %q may be a step: add a blank line before it, or delete it if it "+
 					"is old output", name, n+1, line)
-			case strings.Contains(line, " # ") && !strings.Contains("\n"+out, "\n"+line+"\n"):
+			case strings.Contains(line, " #") && !strings.Contains("\n"+out, "\n"+line+"\n"):
 				return "", fmt.Errorf("%s:%d: %q may end in a comment, which the new output would replace: move "+
 					"the comment to a line of its own", name, n+1, line)
 			}

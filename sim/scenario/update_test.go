@@ -131,7 +131,7 @@ func FuzzUpdate(f *testing.F) {
 }
 
 func TestUpdateKeepsNotesInOutput(t *testing.T) {
-	got, err := Update("f", "run 1s\n----\nold # my note\n", map[int]string{1: "new\n"})
+	got, err := Update("f", "run 1s\n----\nold #my note\n", map[int]string{1: "new\n"})
 	if err == nil || !strings.HasPrefix(err.Error(), "f:3: ") {
 		t.Errorf("got %q, %v; want an error for line 3", got, err)
 	}
