@@ -84,6 +84,9 @@ func (r *Relay) nextScan() (at time.Duration, ok bool) {
 }
 
 func (r *Relay) startScan() {
+	if r.overloaded {
+		_, r.overloaded = r.Scanning() // until the loss is repaired, or its VIP has left
+	}
 	if at, ok := r.nextScan(); !ok || r.now < at {
 		return
 	}
@@ -140,7 +143,4 @@ func (r *Relay) endScan(h Heard) {
 		return
 	}
 	*s = scan{id: s.id, next: r.now + max(scanRest, r.now-s.began)}
-	if _, scanning := r.Scanning(); !scanning {
-		r.overloaded = false
-	}
 }
