@@ -262,6 +262,12 @@ func (w *worker) Send(m supervisor.Message) error {
 	if m.Flows != nil && m.Flows.Inject != nil {
 		w.share(supervisor.Flows{Injected: &flows.Injected{Seq: m.Flows.Inject.Seq}})
 	}
+	if m.Flows != nil && m.Flows.Scan != nil { // it has reported its only connection
+		w.share(supervisor.Flows{Seq: 1, Heard: &flows.Heard{ScanEnd: m.Flows.Scan.ID}})
+	}
+	if m.Flows != nil && m.Flows.Probe != nil {
+		w.share(supervisor.Flows{Seq: 1, Heard: &flows.Heard{Marker: m.Flows.Probe.ID}})
+	}
 	if m.Kind != supervisor.KindApply {
 		return nil
 	}
