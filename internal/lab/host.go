@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"syscall"
 
 	"quorate/sim/netns"
 )
@@ -75,11 +74,6 @@ func (Namespace) MkdirAll(path string, mode os.FileMode) error { return os.Mkdir
 func (Namespace) Listens(socket string) bool {
 	conn, err := net.Dial("unix", socket)
 	return err == nil && conn.Close() == nil
-}
-
-// CutPower silences a host at once: no process reacts to the lost link, and no peer sees a socket close.
-func CutPower(h *netns.Host) error {
-	return errors.Join(h.Kill(syscall.SIGSTOP), h.Link(false), h.Kill(syscall.SIGKILL))
 }
 
 // AcceptDirect prepares a real server for direct routing: it has the VIP, but does not answer ARP for it.
