@@ -239,10 +239,10 @@ func TestSyncAcrossRestart(t *testing.T) {
 
 		for _, d := range pair {
 			s.fail(d)
+			s.boot(d)
 		}
 		s.write("keepalived.conf", string(readFile(s, "testdata/synctime.conf")))
 		s.run = s.alone
-		s.boot("d1")
 		s.mark("d1")
 		s.run("d1")
 		s.owned(30*time.Second, "d1", vip, "d1")
