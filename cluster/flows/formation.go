@@ -155,6 +155,7 @@ func (f *Former) Step(now time.Duration, s Sight) []Task {
 	if f.orphaned(now, next, s) {
 		f.founding = f.number()
 		next.Group, me.In, write = f.founding, f.founding, true
+		f.brokenAt = now // the new group gets its own time to start
 	}
 	if write {
 		if next.Lives == nil {
@@ -164,6 +165,9 @@ func (f *Former) Step(now time.Duration, s Sight) []Task {
 		return []Task{Write{next}}
 	}
 	if s.Open != next.Group || s.Group.Self.ID != f.id {
+		if s.Open != 0 && s.Open != next.Group {
+			f.brokenAt = now // also if another director has founded it
+		}
 		return []Task{Enter{next.Group, f.id, next.Group == f.founding}}
 	}
 	if s.Group.Leader == f.id && s.Joined {
