@@ -358,7 +358,7 @@ func (g *Group) enter(t flows.Enter) (err error) {
 	return nil
 }
 
-// aged returns the table as it is now. Its clock stood still while there was no majority.
+// aged returns the table as it is now. Its clock was stopped while there was no majority.
 func (g *Group) aged(was *flows.Table) *flows.Table {
 	t, err := was.Aged(time.Since(g.workedAt))
 	if err != nil {

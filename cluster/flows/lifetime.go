@@ -100,7 +100,7 @@ func (t *Table) left(row connsync.Entry) int64 {
 	return int64(row.Timeout()) - grace - int64(t.now/time.Second)
 }
 
-// Aged returns a copy of the table as it would be after some time in which its clock stood still. A
+// Aged returns a copy of the table as it would be after some time in which its clock was stopped. A
 // director founds a new group with it: the other director of a pair may have been off for days.
 func (t *Table) Aged(d time.Duration) (*Table, error) {
 	aged, err := restored(t.Freeze()(), t.rows[0].seed)

@@ -115,7 +115,7 @@ func (h *backlog) forget(vips []netip.Addr) {
 	}
 }
 
-// rewind marks all batches as unsent, for another relay. It numbers its scans and probes anew.
+// rewind marks all batches as unsent, for a new relay. Its scan and probe IDs start again at 1.
 func (h *backlog) rewind() {
 	h.taken, h.sent, h.ahead, h.waiting = 0, 0, 0, h.size
 	for k := range h.list {
