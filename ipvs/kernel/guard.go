@@ -29,11 +29,18 @@ func guard() error {
 		return err
 	}
 	c.AddTable(t)
-	chain := c.AddChain(&nftables.Chain{Table: t, Name: "output", Type: nftables.ChainTypeFilter,
+	output := c.AddChain(&nftables.Chain{Table: t, Name: "output", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityMangle}) // before IPVS
+	chain := c.AddChain(&nftables.Chain{Table: t, Name: "loopback"})
+	// Every forwarded packet passes the output hook, so it has this one comparison: oif lo jump loopback
+	c.AddRule(&nftables.Rule{Table: t, Chain: output, Exprs: []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyOIF, Register: 1},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, loopback)},
+		&expr.Verdict{Kind: expr.VerdictJump, Chain: chain.Name},
+	}})
 	master, backup := ipvs.LocalDaemons()
 	for _, port := range []int{master.Port, backup.Port, int(kickService.Port())} {
-		// oif lo udp dport PORT meta skuid != 0 drop
+		// udp dport PORT meta skuid != 0 drop
 		var only []expr.Any
 		if port == int(kickService.Port()) { // ip daddr 127.81.0.1
 			only = []expr.Any{&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 16,
@@ -41,8 +48,6 @@ func guard() error {
 				&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: kickService.Addr().AsSlice()}}
 		}
 		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: append(only,
-			&expr.Meta{Key: expr.MetaKeyOIF, Register: 1},
-			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, loopback)},
 			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
 			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{unix.IPPROTO_UDP}},
 			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},

@@ -50,6 +50,7 @@ const (
 	inDevice   = metaKey(expr.MetaKeyIIF)
 	inType     = metaKey(expr.MetaKeyIIFTYPE)
 	outDevice  = metaKey(expr.MetaKeyOIF)
+	packetType = metaKey(expr.MetaKeyPKTTYPE)
 	packetMark = metaKey(expr.MetaKeyMARK)
 
 	loopback     = 1 // index of lo in every network namespace
@@ -58,6 +59,14 @@ const (
 
 func equals(o operand, value ...byte) terms {
 	return terms{o.load(), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value}}
+}
+
+func differs(o operand, value ...byte) terms {
+	return terms{o.load(), &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: value}}
+}
+
+func below(o operand, value ...byte) terms {
+	return terms{o.load(), &expr.Cmp{Op: expr.CmpOpLt, Register: 1, Data: value}}
 }
 
 func isLoopback(device metaKey) terms {
@@ -92,6 +101,8 @@ func updateSet(o operand, s *nftables.Set, timeout time.Duration) terms {
 func deleteFromSet(o operand, s *nftables.Set) terms {
 	return terms{o.load(), &expr.Dynset{SrcRegKey: 1, SetName: s.Name, SetID: s.ID, Operation: dynsetDelete}}
 }
+
+func accept() terms { return terms{&expr.Verdict{Kind: expr.VerdictAccept}} }
 
 func drop() terms { return terms{&expr.Verdict{Kind: expr.VerdictDrop}} }
 

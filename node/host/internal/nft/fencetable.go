@@ -292,6 +292,13 @@ func (b *fenceBuilder) inet() {
 	b.c.FlushSet(successors)
 	pre := b.chain("prerouting", nftables.ChainHookPrerouting)
 	in, out := b.chain("input", nftables.ChainHookInput), b.chain("output", nftables.ChainHookOutput)
+	// A forwarded packet passes all three hooks, so each begins with one test that lets it leave.
+	// IANA has numbered TCP, UDP and both kinds of IP tunnel below ICMPv6.
+	b.rule(pre, differs(packetType, unix.PACKET_MULTICAST), accept())
+	b.rule(out, below(ipProtocol, neigh.ProtocolICMPv6), accept())
+	if !b.timed() {
+		b.rule(in, inSet(b.runningKey, b.running), accept())
+	}
 	b.rule(out, isLoopback(outDevice), equals(ipProtocol, controlProtocol), b.notRestored(), jump(b.control))
 	b.onHeartbeat(firstWord)
 	b.on(nil, firstWord, commandProbe)
