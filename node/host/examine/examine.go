@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -71,7 +72,7 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 	f.State = disk(stateDir)
 	tables(&f)
 	f.Named = namedIn(c.Config)
-	stuck(ctx, &f, c.Config)
+	stuck(ctx, &f, c.Config, math.MaxInt)
 	twin(&f, c.Self.Addr())
 	f.Paths = paths(ctx, &f, c.Peers)
 	heard.Wait()
@@ -87,7 +88,13 @@ func DataPath(ctx context.Context, cfg *config.Config) []doctor.Finding {
 	sysctls(&f)
 	defaultRoutes(&f)
 	firewalls(ctx, &f)
-	stuck(ctx, &f, cfg)
+	sample := 2000 // this runs in the background, where reading a large table would cost more than sync does
+	if cfg != nil {
+		for _, v := range cfg.VirtualServers {
+			sample += 50 * len(v.RealServers)
+		}
+	}
+	stuck(ctx, &f, cfg, sample)
 	return doctor.DataPath(doctor.Case{Config: cfg}, f)
 }
 
@@ -339,8 +346,8 @@ const (
 	lately     = time.Minute
 )
 
-// stuck counts connections that wait for the first answer of a real server.
-func stuck(ctx context.Context, f *doctor.Facts, c *config.Config) {
+// stuck counts connections that wait for the first answer of a real server, among a sample of the table.
+func stuck(ctx context.Context, f *doctor.Facts, c *config.Config, sample int) {
 	kept := keptOpen
 	if c != nil && c.Global.LVSTimeoutTCP.V > 0 {
 		kept = c.Global.LVSTimeoutTCP.V
@@ -351,6 +358,9 @@ func stuck(ctx context.Context, f *doctor.Facts, c *config.Config) {
 	_ = kernel.Conns(ctx, func(c ipvs.Conn) { // without IPVS there is none
 		if c.Protocol != "TCP" || c.Client.Port() == 0 {
 			return
+		}
+		if sample--; sample == 0 {
+			cancel()
 		}
 		key := [2]netip.AddrPort{c.Virtual, c.Server}
 		i, known := at[key]
