@@ -36,3 +36,21 @@ func TestBGPNeedsEveryMember(t *testing.T) {
 		t.Errorf("a later push with d3 down: %v", err)
 	}
 }
+
+// Release 25d85773 could not run a file that has the keyword flows in a virtual_server.
+func TestServiceFlowsNeedEveryMember(t *testing.T) {
+	st, ms := testCluster(t, 3)
+	push := func(id string) error {
+		r := request(id, "192.0.2.1")
+		r.Files["k.conf"] += "virtual_server 192.0.2.1 53 {\nprotocol UDP\nflows off\n}\n"
+		_, _, err := ms[0].push(t, r)
+		return err
+	}
+	ms[2].stop()
+	wantCode(t, push("down"), api.CodeConflict, `"flows" in a virtual_server, but these members are down or too old: d3`)
+	startMember(t, st, ms[2].dir, nil)
+	poll.Eventually(t, "d3 is back", func() error { return push("up") })
+	if err := rules.Understood(&memReplica{s: st}, rules.ServiceFlows, "it"); err != nil {
+		t.Error(err)
+	}
+}

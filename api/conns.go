@@ -51,9 +51,13 @@ type ConnsRequest struct {
 const MaxConns = 10000
 
 func (q ConnsRequest) values() url.Values {
-	return url.Values{"any": {q.Any.String()}, "client": {q.Client.String()}, "virtual": {q.Virtual.String()},
+	v := url.Values{"any": {q.Any.String()}, "client": {q.Client.String()}, "virtual": {q.Virtual.String()},
 		"server": {q.Server.String()},
 		"state":  {q.State}, "most": {strconv.Itoa(q.Most)}, "node": {q.Node}}
+	if q.Synced {
+		v.Set("synced", "true")
+	}
+	return v
 }
 
 // OwnConns asks a director what its kernel has.

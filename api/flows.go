@@ -29,6 +29,12 @@ type Flows struct {
 	Displaced uint64 `json:"displaced,omitempty"`
 	// Scan is set while its kernel may have connections that the table lacks.
 	Scan *flows.ScanState `json:"scan,omitempty"`
+	// Stalled says that its kernel reports neither connections nor markers. AtRisk is then how many more active
+	// connections the kernel has than the table.
+	Stalled bool `json:"stalled,omitempty"`
+	AtRisk  int  `json:"at_risk,omitempty"`
+	// Audit compares its kernel's counters with the table. Older releases leave it out.
+	Audit *flows.AuditState `json:"audit,omitempty"`
 	// Serves says that it has a VIP. Directors that cannot flush leave it out.
 	Serves bool `json:"serves,omitempty"`
 	// Flushed says, in the answer to Client.Flush, that Rev includes all connections that its kernel had.

@@ -31,7 +31,8 @@ type SyncVIP struct {
 	Conns   int    `json:"connections"`
 	Waiting int    `json:"waiting"` // are still to be told to the others
 	// Same are the directors with the same table, as it was a few seconds ago, and Differ those
-	// with another one. Who has just joined is in neither, nor is a backup while the owner scans its kernel.
+	// with another one. Who has just joined is in neither, nor is a backup while the owner's kernel may have
+	// more than the table. One whose kernel lacks connections differs.
 	Same   []string `json:"same"`
 	Differ []string `json:"differ"`
 }
@@ -50,6 +51,21 @@ type SyncNode struct {
 	Dropped map[string]uint64 `json:"dropped,omitempty"` // connections that were not passed on, by the reason
 	// Scan is set while its kernel may have connections that the others lack.
 	Scan *flows.ScanState `json:"scan,omitempty"`
+	// Stalled, AtRisk and Audit are as in Flows.
+	Stalled bool              `json:"stalled,omitempty"`
+	AtRisk  int               `json:"at_risk,omitempty"`
+	Audit   *flows.AuditState `json:"audit,omitempty"`
+	// Unconfirmed says, in the answer to MeasureSync, that a marker did not get from an owner's kernel to this
+	// one in time, or from this one to the table.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
+}
+
+// Missing is how many of the other directors' connections and templates its kernel lacks.
+func (n SyncNode) Missing() int {
+	if n.Audit == nil {
+		return 0
+	}
+	return n.Audit.Missing
 }
 
 // OwnFlows asks a director what it knows of the connections that are shared.
@@ -69,6 +85,27 @@ func (c *Client) Flush(ctx context.Context) (Flows, error) {
 // Sync asks how the directors share their connections.
 func (c *Client) Sync(ctx context.Context) (*Sync, error) { return get[*Sync](ctx, c, "/api/v1/flows") }
 
+// MeasureSync is Sync, after a marker has been sent from each owner's kernel to the others. That takes up to a
+// few seconds.
+func (c *Client) MeasureSync(ctx context.Context) (*Sync, error) {
+	return get[*Sync](ctx, c, "/api/v1/flows?measure=true")
+}
+
+// Unconfirm records that a marker did not pass a director, which therefore is not known to be in sync.
+// If it is an owner, no director is.
+func (s *Sync) Unconfirm(node string) {
+	owns := slices.ContainsFunc(s.VIPs, func(v SyncVIP) bool { return v.Owner == node })
+	for k := range s.Nodes {
+		if s.Nodes[k].Node == node || owns {
+			s.Nodes[k].Unconfirmed = true
+		}
+	}
+	for k := range s.VIPs {
+		v := &s.VIPs[k]
+		v.Same = slices.DeleteFunc(v.Same, func(n string) bool { return n != v.Owner && (n == node || v.Owner == node) })
+	}
+}
+
 // MergeFlows makes one picture of what the directors say.
 func MergeFlows(answers []Answer[Flows]) Sync {
 	out := Sync{VIPs: []SyncVIP{}, Nodes: []SyncNode{}, Silent: map[string]string{}}
@@ -81,7 +118,7 @@ func MergeFlows(answers []Answer[Flows]) Sync {
 		f := a.Got
 		out.Nodes = append(out.Nodes, SyncNode{Node: a.Node, Off: f.Off, Joined: f.Joined, Caught: f.Caught,
 			Again: f.Rev > 0 && f.Injected == 0, Conns: f.Conns, Lacks: max(0, f.Rev-f.Injected),
-			Dropped: f.Dropped, Scan: f.Scan})
+			Dropped: f.Dropped, Scan: f.Scan, Stalled: f.Stalled, AtRisk: f.AtRisk, Audit: f.Audit})
 		if f.Off == "" {
 			sharing = append(sharing, a)
 		}
@@ -109,9 +146,12 @@ func MergeFlows(answers []Answer[Flows]) Sync {
 		}
 		line := SyncVIP{VIP: addr, Owner: v.Owner, Epoch: v.Epoch, Conns: v.Conns, Waiting: v.Waiting,
 			Same: []string{}, Differ: []string{}}
+		owner := sharing[best[addr]].Got
 		for _, a := range sharing {
-			switch same, known := sameTable(sharing[best[addr]].Got, a.Got, addr); {
-			case same && a.Node != line.Owner && line.Owner != "" && sharing[best[addr]].Got.Scan != nil:
+			switch same, known := sameTable(owner, a.Got, addr); {
+			case a.Node != line.Owner && a.Got.Audit != nil && a.Got.Audit.Lacks(addr):
+				line.Differ = append(line.Differ, a.Node)
+			case same && a.Node != line.Owner && line.Owner != "" && (owner.Scan != nil || owner.Stalled):
 				// The tables are equal, but the owner's kernel may have more.
 			case same:
 				line.Same = append(line.Same, a.Node)

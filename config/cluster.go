@@ -139,6 +139,11 @@ func (c *Cluster) SyncWait() time.Duration {
 // Shares says whether the directors are to share their connections.
 func (c *Cluster) Shares() bool { return c.Flows.V || !c.Flows.Set }
 
+// SetsServiceFlows reports whether any virtual_server has the keyword flows.
+func (c *Config) SetsServiceFlows() bool {
+	return slices.ContainsFunc(c.VirtualServers, func(v *VirtualServer) bool { return v.Flows.Set })
+}
+
 func clusterRules() []rule {
 	const G = "cluster"
 	return []rule{

@@ -308,7 +308,7 @@ func TestRulesMatchTables(t *testing.T) {
 		"cluster sign_adverts", "cluster mail", "cluster webhook", "cluster path_checks", "cluster vip_probe",
 		"cluster bgp", "vrrp_instance preempt_below",
 		"vrrp_instance track_service",
-		"virtual_server panic_threshold", "virtual_server slow_start", "virtual_server flap_damping",
+		"virtual_server flows", "virtual_server panic_threshold", "virtual_server slow_start", "virtual_server flap_damping",
 		"virtual_server owner_only", "virtual_server.real_server lb_kind",
 		"virtual_server.real_server backup",
 		"virtual_server.real_server PATH_CHECK", "virtual_server.real_server AGENT_CHECK",

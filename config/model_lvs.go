@@ -44,7 +44,8 @@ type VirtualServer struct {
 	PersistenceBits   int // persistence_granularity as a prefix length; 0: the whole address
 	PersistenceEngine Value[string]
 	HASuspend         bool
-	OwnerOnly         bool // only the director that has the address balances
+	OwnerOnly         bool        // only the director that has the address balances
+	Flows             Value[bool] // see Syncs
 	Omega             bool
 	Hysteresis        Value[int]
 	QuorumUp          *Command
@@ -57,6 +58,9 @@ type VirtualServer struct {
 	SlowStart      Value[time.Duration]
 	FlapDamping    Value[time.Duration]
 }
+
+// Syncs reports whether the cluster's connection sync covers the virtual server, provided that it is on.
+func (v *VirtualServer) Syncs() bool { return v.Flows.V || !v.Flows.Set }
 
 // String names a virtual server as the file does: IP PORT, fwmark N or group NAME.
 func (v *VirtualServer) String() string {

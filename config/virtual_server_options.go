@@ -21,6 +21,7 @@ func serviceRules() []rule {
 		{block: V, keyword: "ip_family", args: 1, set: choice(func(d *decoder) *Value[string] { return &d.vs.IPFamily }, "inet", "inet6")},
 		{block: V, keyword: "ops", set: on(func(v *VirtualServer) *bool { return &v.OPS })},
 		{block: V, keyword: "persistence_engine", args: 1, set: text("name", func(d *decoder) *Value[string] { return &d.vs.PersistenceEngine })},
+		{block: V, keyword: "flows", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.vs.Flows })},
 		{block: V, keyword: "ha_suspend", set: on(func(v *VirtualServer) *bool { return &v.HASuspend })},
 		{block: V, keyword: "omega", set: on(func(v *VirtualServer) *bool { return &v.Omega })},
 		{block: V, keyword: "hysteresis", args: 1, set: integer(0, maxUint32, func(d *decoder) *Value[int] { return &d.vs.Hysteresis })},

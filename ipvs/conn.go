@@ -65,8 +65,9 @@ type ConnQuery struct {
 	Client  Endpoint `json:"client,omitzero"`
 	Virtual Endpoint `json:"virtual,omitzero"`
 	Server  Endpoint `json:"server,omitzero"`
-	State   string   `json:"state,omitempty"` // the beginning of it
-	Most    int      `json:"most"`            // so many are listed, all others counted
+	State   string   `json:"state,omitempty"`  // the beginning of it
+	Synced  bool     `json:"synced,omitempty"` // leave out services with "flows off"; not applied by Matches
+	Most    int      `json:"most"`             // so many are listed, all others counted
 }
 
 // Endpoint is one address or a network, and a port or any.

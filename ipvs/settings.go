@@ -58,12 +58,15 @@ func (d SyncDaemon) String() string {
 	return b.String()
 }
 
+// LocalBatch is how many IPv4 connections fit into a message of the local master daemon. Larger messages
+// cost less under load, but take more packets to flush.
+const LocalBatch = 16
+
 // LocalDaemons are the two that speak with a program on this host instead of other hosts, see
 // package kernel. Their ports and IDs differ, or the backup would hear the master.
 func LocalDaemons() (master, backup SyncDaemon) {
 	// The master sends a message when the next connection has no room in it, or after two seconds.
-	// So there is room for one of IPv4.
-	return SyncDaemon{Role: SyncMaster, Interface: "lo", ID: 1, Port: 8848, MaxLen: 44},
+	return SyncDaemon{Role: SyncMaster, Interface: "lo", ID: 1, Port: 8848, MaxLen: 8 + LocalBatch*36},
 		SyncDaemon{Role: SyncBackup, Interface: "lo", ID: 2, Port: 8912, MaxLen: 65507}
 }
 

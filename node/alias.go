@@ -229,6 +229,7 @@ type (
 	WatchUplinks      = event.WatchUplinks
 	Uplinks           = event.Uplinks
 	Uplink            = event.Uplink
+	FlowPools         = vserver.FlowPools
 	FlowServices      = vserver.FlowServices
 )
 

@@ -149,10 +149,11 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 		if d.sharing != nil {
 			d.sharing.feed(flows.Programmed{VIPs: a.VIPs})
 		}
-	case node.TuneIPVS: // nothing here times out
+	case node.TuneIPVS:
 		if a.KeepConnections {
 			break
 		}
+		d.k.SetTimeouts(a.Timeouts)
 		d.k.SetSloppyTCP(slices.ContainsFunc(a.Sysctls, func(s node.Sysctl) bool {
 			return s.Name == "net.ipv4.vs.sloppy_tcp" && s.Want == "1"
 		}))

@@ -203,12 +203,17 @@ func (f *sharing) act(a flows.Action) {
 			}
 		})
 	case flows.Scan:
-		f.fromChecker(injectTakes, func() flows.Heard {
+		f.fromChecker(injectTakes, func() flows.Event {
 			entries, count := f.complete(d.k.Dump())
 			return flows.Heard{Entries: entries, Count: count, Scanned: true, ScanEnd: a.ID}
 		})
+	case flows.Count:
+		f.fromChecker(2*injectTakes, func() flows.Event {
+			page, _ := f.known.Pools().Count(a.From, d.k.Counters) // the simulated kernel never fails
+			return flows.Counted{ID: a.ID, Page: page}
+		})
 	case flows.Probe:
-		f.fromChecker(kernel.SyncTakes()+injectTakes, func() flows.Heard { return flows.Heard{Marker: a.ID} })
+		f.fromChecker(kernel.SyncTakes()+injectTakes, func() flows.Event { return flows.Heard{Marker: a.ID} })
 	case flows.Flushed:
 		f.flushed = a.ID
 	case flows.Caught:
@@ -227,7 +232,7 @@ func (f *sharing) act(a flows.Action) {
 }
 
 // fromChecker has the checker worker answer the relay, unless either ends first.
-func (f *sharing) fromChecker(after time.Duration, answer func() flows.Heard) {
+func (f *sharing) fromChecker(after time.Duration, answer func() flows.Event) {
 	c := f.worker
 	f.d.w.after(after, func() {
 		if f.d.sharing == f && f.d.checks == c {

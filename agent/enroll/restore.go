@@ -101,12 +101,16 @@ func FormerID(r *api.Recovery, members []cluster.Member, joins cluster.Member) u
 	return id
 }
 
-// initialSchema returns the store schema version of a new cluster. A restored bgp block keeps older
+// initialSchema returns the store schema version of a new cluster. A restored new keyword keeps older
 // releases out, as its push did.
 func initialSchema(o InitOptions, content []cluster.Op) int {
 	version := rules.Initial(content)
 	if o.Backup != nil {
-		if cfg := activeConfig(o.Backup, o.Name); cfg != nil && cfg.Cluster.BGP != nil {
+		switch cfg := activeConfig(o.Backup, o.Name); {
+		case cfg == nil:
+		case cfg.SetsServiceFlows():
+			return max(version, rules.ServiceFlows)
+		case cfg.Cluster.BGP != nil:
 			return max(version, rules.BGP)
 		}
 	}

@@ -55,6 +55,7 @@ type Sharing struct {
 	log   Log
 	state sync.Mutex
 	relay *flows.Relay
+	gc    collector // of Run
 }
 
 // sendPause is for a checker worker whose queue is full.
@@ -85,10 +86,13 @@ func (s *Sharing) Hear(f supervisor.Flows) {
 		s.events, s.heard = append(s.events, *f.Heard), f.Seq
 	case f.Injected != nil:
 		s.events = append(s.events, *f.Injected)
+	case f.Counted != nil:
+		s.events = append(s.events, *f.Counted)
 	case f.Dropped != nil:
-		if s.kernel = f.Dropped; f.Gap {
-			s.events = append(s.events, flows.Gap{})
-		}
+		s.kernel = f.Dropped
+	}
+	if f.Gap {
+		s.events = append(s.events, flows.Gap{})
 	}
 	if s.on && !was {
 		s.caught = false
@@ -171,6 +175,7 @@ func (s *Sharing) share(ctx context.Context) {
 	defer func() { _ = log.Close() }()
 	s.use(log, flows.NewRelay(s.cfg.Self))
 	defer s.use(nil, nil)
+	defer s.gc.adapt(0)
 	out := outbox{send: s.cfg.Send}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -206,6 +211,8 @@ func (s *Sharing) share(ctx context.Context) {
 				out.say(supervisor.Flows{Inject: &a})
 			case flows.Scan:
 				out.say(supervisor.Flows{Scan: &a})
+			case flows.Count:
+				out.say(supervisor.Flows{Count: &a})
 			case flows.Probe:
 				out.say(supervisor.Flows{Probe: &a})
 			case flows.Flushed:
@@ -266,18 +273,20 @@ func (s *Sharing) step(events []flows.Event) (todo []flows.Action, pause time.Du
 	if len(events) == 0 {
 		events = []flows.Event{flows.Tick{}}
 	}
+	entries := 0
 	for _, ev := range events { // one at a time: meanwhile the raft group can do nothing
 		changed = s.log.View(func(t *flows.Table) {
 			s.state.Lock()
 			defer s.state.Unlock()
 			s.relay.Step(clock.Instant(), t, ev)
 			todo = append(todo, s.relay.Ready()...)
-			pause = time.Hour
+			pause, entries = time.Hour, t.Len()
 			if at, waits := s.relay.Deadline(); waits {
 				pause = max(0, at-clock.Instant())
 			}
 		})
 	}
+	s.gc.adapt(entries)
 	return todo, pause, changed
 }
 

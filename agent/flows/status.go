@@ -28,6 +28,7 @@ func (s *Sharing) Status() api.Flows {
 		st.Rev, st.Injected, st.Conns, st.Marks = t.Rev(), relay.Injected(), t.Len(), t.Marks()
 		st.Waiting = relay.Waiting(netip.Addr{})
 		st.Serves, st.Displaced = relay.Serves(), t.Displaced()
+		st.Stalled, st.Audit = relay.Stalled(), new(relay.Audit())
 		if state, scanning := relay.Scanning(); scanning {
 			st.Scan = &state
 		}
@@ -39,6 +40,17 @@ func (s *Sharing) Status() api.Flows {
 		drops(st.Dropped, relay.Drops(), t.Full())
 	})
 	return st
+}
+
+// Established counts the open connections in the table.
+func (s *Sharing) Established() (n int) {
+	s.mu.Lock()
+	log := s.log
+	s.mu.Unlock()
+	if log != nil {
+		log.View(func(t *flows.Table) { n = t.Established() })
+	}
+	return n
 }
 
 // drops names what the relay has not passed on.

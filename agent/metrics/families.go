@@ -124,6 +124,13 @@ var own = []family{
 	{"quorate_flows_waiting", gauge, "", "connections waiting to be sent to the other directors"},
 	{"quorate_flows_lacking_changes", gauge, "", "connection sync backlog: updates received but not yet " +
 		"applied to this director's kernel"},
+	{"quorate_flows_stalled", gauge, "", "whether this director's kernel has stopped reporting connections"},
+	{"quorate_flows_scanning", gauge, "", "whether this director is reading its IPVS table to find unsynced connections"},
+	{"quorate_flows_unsynced_connections", gauge, "",
+		"this director's connections that were found to be unsynced, during a stall or a scan"},
+	{"quorate_flows_missing_connections", gauge, "",
+		"other directors' connections and templates that this kernel lacks, by its counters"},
+	{"quorate_flows_displaced_total", counter, "", "established connections and templates evicted from the full sync table"},
 	{"quorate_flows_dropped_total", counter, "reason", "connections that were not synced"},
 	{"quorate_flows_vip_connections", gauge, "vip",
 		"connections to the VIP that are known to this director"},

@@ -274,6 +274,18 @@ func (s *samples) flows() {
 	s.add("quorate_flows_connections", float64(f.Conns))
 	s.add("quorate_flows_waiting", float64(f.Waiting))
 	s.add("quorate_flows_lacking_changes", float64(max(0, f.Rev-f.Injected)))
+	s.flag("quorate_flows_stalled", f.Stalled)
+	s.flag("quorate_flows_scanning", f.Scan != nil)
+	unsynced, missing := f.AtRisk, 0
+	if f.Scan != nil {
+		unsynced += f.Scan.Missing
+	}
+	if f.Audit != nil {
+		missing = f.Audit.Missing
+	}
+	s.add("quorate_flows_unsynced_connections", float64(unsynced))
+	s.add("quorate_flows_missing_connections", float64(missing))
+	s.add("quorate_flows_displaced_total", float64(f.Displaced))
 	for why, n := range withZeros(f.Dropped, flowDropReasons) {
 		s.add("quorate_flows_dropped_total", float64(n), why)
 	}

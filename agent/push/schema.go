@@ -12,17 +12,20 @@ import (
 
 // neededSchema returns the store schema version that the push needs, and the feature that needs it.
 func (p *push) neededSchema() (version int, feature string) {
-	version = rules.Needed(&p.gen)
+	version, feature = rules.Needed(&p.gen), fmt.Sprintf("a configuration larger than %d MiB", cluster.MaxFileBytes>>20)
 	for _, cfg := range p.configs {
+		if cfg.SetsServiceFlows() {
+			return rules.ServiceFlows, `"flows" in a virtual_server`
+		}
 		if cfg.Cluster.BGP != nil && version < rules.BGP {
-			return rules.BGP, "the bgp block"
+			version, feature = rules.BGP, "the bgp block"
 		}
 	}
-	return version, fmt.Sprintf("a configuration larger than %d MiB", cluster.MaxFileBytes>>20)
+	return version, feature
 }
 
 // raiseSchema moves the store to the schema version that the push needs, if every member supports it.
-// An older member could neither store a large generation nor run one with a bgp block.
+// An older member could neither store a large generation nor run one with a new keyword.
 func (p *push) raiseSchema(ctx context.Context) error {
 	need, feature := p.neededSchema()
 	kv, _ := cluster.LocalKey(p.st, rules.KeyVersion)

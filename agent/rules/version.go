@@ -18,16 +18,18 @@ import (
 // version, and asks Understood before it writes.
 const (
 	KeyVersion = "/rules"
-	Version    = 6
+	Version    = 7
 	// Baseline is the version that a new cluster starts with, and that an upgraded one moves to
-	// automatically. Version 6 only allows large generations and the bgp block, so the first such push
-	// enables it: other clusters can still admit, and go back to, releases that know version 5.
+	// automatically. Versions 6 and 7 only allow large generations and new keywords, so the first push
+	// that needs one enables it: other clusters can still admit, and go back to, releases that know version 5.
 	Baseline = 5
 
 	largeGenerations = 6
 	// BGP is the version that a push with a bgp block needs. It keeps releases without BGP out of the
 	// cluster; the stored format is the same.
 	BGP = 6
+	// ServiceFlows does the same for the keyword flows in a virtual_server.
+	ServiceFlows = 7
 )
 
 // ruled is the version that committed entries are judged by, 0: they are not.

@@ -111,7 +111,7 @@ func (r *Relay) forgetProgress() {
 		i.past.forget()
 	}
 	if r.asked != nil {
-		for _, i := range r.asked.keys {
+		for _, i := range r.asked.index() {
 			i.past.forget()
 		}
 	}
@@ -119,9 +119,7 @@ func (r *Relay) forgetProgress() {
 
 // pending returns this director's unanswered and queued reports for a key. Either may be nil.
 func (r *Relay) pending(key []byte) (sent, queued *item) {
-	if r.asked != nil {
-		sent = r.asked.keys[string(key)]
-	}
+	sent = r.asked.index()[string(key)]
 	return sent, r.rest.items[string(key)]
 }
 

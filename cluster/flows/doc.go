@@ -24,14 +24,15 @@
 // bounded time; it waits for nothing else of this.
 //
 //	r.Step(now, table, event)    from the kernel, the log, the host
-//	for _, a := range r.Ready()  Propose, Inject, Scan, Probe, Flushed, Behind, Caught, Complete
+//	for _, a := range r.Ready()  Propose, Inject, Scan, Count, Probe, Flushed, Behind, Caught, Complete
 //	r.Deadline()
 //
-// Three parts of it keep the copies true to the owner's kernel. None changes the format of the log.
+// Four parts of it keep the copies true to the owner's kernel. None changes the format of the log.
 //
 //   - lifetime.go adds a margin to each timeout, and skips a refresh only while the margin covers it.
 //   - scan.go has the kernel's table read after reports were lost.
 //   - flush.go follows a marker from the kernel into the log, so that a move can wait for it.
+//   - audit.go compares the kernel's counters with the table, and has any difference repaired.
 //
 // # Active-active VIPs
 //

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/ipvs/connsync"
 )
 
 // Event is an input of Relay.Step.
@@ -59,6 +60,12 @@ type Heard struct {
 // Gap says that reports were lost between the kernel and the Relay.
 type Gap struct{}
 
+// Counted answers a Count with one page of the kernel's counters.
+type Counted struct {
+	ID uint64
+	connsync.Page
+}
+
 // Flush asks for Flushed. IDs start at 1 and grow.
 type Flush struct{ ID uint64 }
 
@@ -82,6 +89,7 @@ func (Heard) event()      {}
 func (Injected) event()   {}
 func (Answered) event()   {}
 func (Current) event()    {}
+func (Counted) event()    {}
 func (Gap) event()        {}
 func (Flush) event()      {}
 
@@ -132,9 +140,16 @@ type Scan struct{ ID uint64 }
 // Probe wants a marker sent through the kernel's sync daemon. It returns as Heard.Marker, or is lost.
 type Probe struct{ ID uint64 }
 
+// Count wants the kernel's counters, read after all earlier injections. Counted follows, or is lost.
+type Count struct {
+	ID   uint64
+	From int `json:",omitempty"`
+}
+
 // Flushed says that the table has all connections that this kernel had at Flush ID, and at earlier ones.
 type Flushed struct{ ID uint64 }
 
+func (Count) action()    {}
 func (Scan) action()     {}
 func (Probe) action()    {}
 func (Flushed) action()  {}

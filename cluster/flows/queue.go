@@ -32,14 +32,16 @@ func (t *tally) total() (n int) {
 
 // item is a connection on its way into the log.
 type item struct {
-	key   string
-	entry connsync.Entry
-	past  *past         // nil unless the VIP is active-active
-	at    time.Duration // when the kernel made the report
-	class class
-	due   bool // a Flush waits for it
-	tried bool // it may have got into the log
-	gone  bool // from the queue, or it is in another place of the order
+	key    string
+	entry  connsync.Entry
+	past   *past         // nil unless the VIP is active-active
+	at     time.Duration // when the kernel made the report
+	class  class
+	due    bool                 // a Flush waits for it
+	tried  bool                 // it may have got into the log
+	peeked bool                 // see scan
+	gone   bool                 // from the queue, or it is in another place of the order
+	space  [connsync.Size4]byte // for entry, which saves an allocation
 }
 
 // past is what preceded a report about an active-active VIP.
@@ -117,7 +119,7 @@ func (q *queue) setMine(mine bool) {
 func (q *queue) put(key []byte, e connsync.Entry, c class, at time.Duration) *item {
 	tried, due := false, false
 	if old := q.items[string(key)]; old != nil {
-		tried, due = old.tried, old.due
+		tried, due, old.peeked = old.tried, old.due, false
 		if old.entry, old.at = append(old.entry[:0], e...), at; old.class <= c {
 			return old
 		}
@@ -126,7 +128,8 @@ func (q *queue) put(key []byte, e connsync.Entry, c class, at time.Duration) *it
 	if q.items == nil {
 		q.items = map[string]*item{}
 	}
-	i := &item{key: string(key), entry: append(connsync.Entry(nil), e...), at: at, class: c, tried: tried}
+	i := &item{key: string(key), at: at, class: c, tried: tried}
+	i.entry = append(i.space[:0], e...)
 	q.items[i.key] = i
 	if len(q.order[c]) > 2*q.size[c]+64 { // most have come and gone
 		q.order[c] = slices.DeleteFunc(q.order[c], func(i *item) bool { return i.gone })

@@ -53,6 +53,7 @@ type Relay struct {
 	owners int64  // revision of t at which the addresses' owners were looked up
 
 	moving     []*address // by address
+	found      int        // in moving, by the last search: the next one is mostly for the same
 	rest       *address   // for what belongs to none
 	unsettled  []*address // those that are to be claimed or released
 	arrived    time.Duration
@@ -64,14 +65,16 @@ type Relay struct {
 	expiredAt  time.Duration // see expireQueued
 	scan       scan
 	flush      flush
+	audit      audit
 	overloaded bool // reports were lost since the last complete scan
 
-	joined  bool
-	asked   *asked // on its way
-	asks    uint64
-	sentAt  time.Duration
-	pauseTo time.Duration // after a failure
-	turn    int           // whose connections are first in the next batch
+	joined   bool
+	joinedAt time.Duration
+	asked    *asked // on its way
+	asks     uint64
+	sentAt   time.Duration
+	pauseTo  time.Duration // after a failure
+	turn     int           // whose connections are first in the next batch
 
 	sink     sink
 	deadline time.Duration // 0: none
@@ -83,6 +86,9 @@ type address struct {
 	queue
 	table     VIP // what the table says of it, but for Seq and what comes after
 	here      bool
+	came      VIP           // what the table said of it when it last came here
+	ahead     bool          // the table of the former group had more of its history than this one
+	served    bool          // it has been here
 	forgotten bool          // no instance moves it any more
 	since     time.Duration // it is here, or is not
 	earlier   time.Duration // the previous value of since
@@ -93,6 +99,8 @@ type address struct {
 	missed    bool          // others have told what was not given to the kernel
 	lacks     bool          // it came here while the kernel was to get its connections again
 	unread    bool          // the kernel may have connections that the table lacks, see scan
+	peeked    bool          // a scan has looked for closes before there was a table
+	peeking   bool          // the running one does
 	reading   bool          // the running scan looks for those
 	seq       uint64
 }
@@ -101,8 +109,29 @@ type address struct {
 type asked struct {
 	id    uint64
 	parts []saying
-	keys  map[string]*item // of all connections in it
-	due   bool             // one of them is
+	keys  map[string]*item // see index
+	due   bool             // one of its connections is
+}
+
+// index returns the connections by key, or nil if nothing is asked. The answer usually comes before the next
+// reports, so it is built on demand.
+func (a *asked) index() map[string]*item {
+	if a == nil {
+		return nil
+	}
+	if a.keys == nil {
+		conns := 0
+		for _, p := range a.parts {
+			conns += len(p.items)
+		}
+		a.keys = make(map[string]*item, conns)
+		for _, p := range a.parts {
+			for _, i := range p.items {
+				a.keys[i.key] = i
+			}
+		}
+	}
+	return a.keys
 }
 
 // saying is what a batch says of an address.
@@ -162,6 +191,7 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		r.sink.restart(t, had)
 		r.pace.distrust(now, t)
 		r.compareTables(t, had)
+		r.audit.abandon(now)
 	}
 	r.t, r.origin = t, t.origin
 	if replaced {
@@ -178,10 +208,12 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		if r.sink.began && !r.joined {
 			r.dropSuperseded()
 		}
-		if r.joined = true; !r.sink.began {
+		if r.joined, r.joinedAt = true, now; !r.sink.began {
 			r.sink.begin(t)
 			for _, a := range r.addresses() {
-				a.filter(r.news)
+				ours := t.VIP(a.table.Addr).Owner == r.self // or else a client may have reused a closed port since
+				a.filter(func(i *item) bool { return r.news(i) && (ours || !i.peeked) })
+				a.peeking = false
 			}
 			r.adoptEarly()
 		}
@@ -194,6 +226,8 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		r.settle(ev)
 		if first || ev.Fresh {
 			r.workerStarted(ev)
+			r.audit.abandon(now)
+			r.flush.unanswered, r.flush.heardAt = 0, now
 		}
 		r.adoptEarly()
 	case Programmed:
@@ -204,7 +238,12 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		r.overloaded = true
 		r.rescan()
 	case Flush:
-		r.flush.wanted = ev.ID
+		if r.flush.wanted = ev.ID; r.flush.unanswered == 0 {
+			r.flush.probeAt = 0
+		}
+		r.audit.hasten(now)
+	case Counted:
+		r.audit.take(ev)
 	case Injected:
 		r.sink.injected(r.now, ev.Seq)
 	case Answered:
@@ -221,11 +260,15 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 func (r *Relay) addresses() []*address { return append([]*address{r.rest}, r.moving...) }
 
 func (r *Relay) find(a netip.Addr) *address {
+	if r.found < len(r.moving) && r.moving[r.found].table.Addr == a {
+		return r.moving[r.found]
+	}
 	at, found := slices.BinarySearchFunc(r.moving, a,
 		func(x *address, a netip.Addr) int { return x.table.Addr.Compare(a) })
 	if !found {
 		return nil
 	}
+	r.found = at
 	return r.moving[at]
 }
 
@@ -255,6 +298,8 @@ func (r *Relay) settle(h Host) {
 			if a.here && a.lostAt != 0 { // it had two owners, and the other one has it still
 				r.dropStale(a, r.outlasts)
 			}
+			// As a second owner, this kernel has restarted timers without the margin, unknown to the other.
+			a.missed = a.missed || a.here && !a.mine
 			a.earlier = a.since
 			a.here, a.since, a.released, a.lostAt, a.claimedAt = here, r.now, false, 0, 0
 			if a.unsure {
@@ -265,7 +310,7 @@ func (r *Relay) settle(h Host) {
 				r.sink.next.soon = true
 			}
 			if here {
-				r.arrived = r.now
+				r.arrived, a.served, a.came = r.now, true, a.table
 				r.pace.distrust(r.now, r.t) // the former owner's own entries have no margin
 			}
 		}
@@ -289,7 +334,8 @@ func (r *Relay) lookUpOwners(replaced bool) {
 			}
 		}
 		if mine && (a.lostAt != 0 || a.unsure) {
-			r.dropStale(a, r.outlasts)
+			r.dropStale(a, func(i *item) bool { return r.outlasts(i) || alike(r.t.row(i.entry), i.entry) })
+			r.pace.distrust(r.now, r.t) // the other owner's own entries have no margin
 		}
 		if mine && !a.mine {
 			a.filter(r.stillRefreshes)
@@ -313,6 +359,7 @@ func (r *Relay) dropStale(a *address, keep func(*item) bool) {
 	if r.asked == nil {
 		return
 	}
+	r.asked.index() // the dropped ones may still reach the log
 	for k := range r.asked.parts {
 		if p := &r.asked.parts[k]; p.about == a {
 			p.items = slices.DeleteFunc(p.items, func(i *item) bool { return !keep(i) })
@@ -321,10 +368,11 @@ func (r *Relay) dropStale(a *address, keep func(*item) bool) {
 }
 
 // dropSuperseded runs when this director rejoins its group. If a VIP has left meanwhile and another
-// director has claimed it, the table's entries may be newer than the reports that waited here.
+// director has reported on it since it came here, the table's entries may be newer than the reports that waited.
 func (r *Relay) dropSuperseded() {
 	for _, a := range r.moving {
-		if !a.here && r.t.VIP(a.table.Addr).Owner != r.self {
+		v := r.t.VIP(a.table.Addr)
+		if !a.here && v.Owner != r.self && (v.Epoch != a.came.Epoch || v.Seq != a.came.Seq || v.Owner != a.came.Owner) {
 			r.dropStale(a, func(i *item) bool { return r.t.row(i.entry) == nil })
 		}
 	}
@@ -350,6 +398,9 @@ func (r *Relay) news(i *item) bool {
 
 // heard sorts what the kernel says.
 func (r *Relay) heard(h Heard) {
+	if h.Marker != 0 || h.Count > 0 && !h.Scanned {
+		r.kernelReported()
+	}
 	m := connsync.Entries(h.Entries, h.Count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		switch e, ok := e.Clean(); {
@@ -357,7 +408,7 @@ func (r *Relay) heard(h Heard) {
 		case r.active.has(e):
 			r.reportActive(e, h)
 		default:
-			r.report(e, h.Age)
+			r.report(e, h.Age, h.Scanned)
 		}
 	}
 	if m.Err() != nil {
@@ -373,9 +424,10 @@ func (r *Relay) addressOf(e connsync.Entry) *address {
 }
 
 // report queues one connection for the other directors, unless they do not need it.
-func (r *Relay) report(e connsync.Entry, age time.Duration) {
+func (r *Relay) report(e connsync.Entry, age time.Duration, scanned bool) {
 	a, row := r.addressOf(e), r.t.row(e)
-	known, equal, covered := row != nil, row != nil && alike(row, e), r.covers(row, e)
+	known, equal := row != nil, row != nil && alike(row, e)
+	covered := equal && (a.mine || !a.here) && r.covers(row, e) // another owner's own entry has no margin
 	if !a.here && r.now-a.since > LastWords {
 		if !covered {
 			r.hold(e, age, known)
@@ -384,8 +436,11 @@ func (r *Relay) report(e connsync.Entry, age time.Duration) {
 	}
 	var space keySpace
 	key := appendKey(space[:0], e)
-	r.listen(key)
-	waits, asked := a.items[string(key)], r.asked != nil && r.asked.keys[string(key)] != nil
+	peeked := scanned && a.peeking
+	if !peeked {
+		r.listen(key)
+	}
+	waits, asked := a.items[string(key)], r.asked.index()[string(key)] != nil
 	// nobody else has heard of it
 	unheard := !known && !asked && r.sink.began && (waits == nil || !waits.tried)
 	c := fresh
@@ -407,7 +462,7 @@ func (r *Relay) report(e connsync.Entry, age time.Duration) {
 		}
 	}
 	if waits != nil || r.room(a, c) {
-		a.put(key, e, c, r.now-age)
+		a.put(key, e, c, r.now-age).peeked = peeked
 	}
 }
 

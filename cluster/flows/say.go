@@ -27,6 +27,7 @@ func (r *Relay) Ready() []Action {
 		r.actions = append(r.actions, Behind{})
 	}
 	more := r.inject()
+	more = r.advanceAudit() || more
 	r.startScan()
 	r.advanceFlush()
 	r.active.observe(r.now, &r.sink)
@@ -40,14 +41,9 @@ type encoder interface{ encode() []byte }
 
 func (r *Relay) ask(e encoder, parts []saying) {
 	r.asks++
-	conns := 0
-	for _, p := range parts {
-		conns += len(p.items)
-	}
-	r.asked = &asked{id: r.asks, parts: parts, keys: make(map[string]*item, conns)}
+	r.asked = &asked{id: r.asks, parts: parts}
 	for _, p := range parts {
 		for _, i := range p.items {
-			r.asked.keys[i.key] = i
 			r.asked.due = r.asked.due || i.due
 		}
 	}
@@ -118,7 +114,7 @@ func (r *Relay) release() *claim {
 // releaseAt is when an address is given up that has left.
 func (r *Relay) releaseAt(a *address) time.Duration {
 	if a.len() > 0 && (a.mine || a.lostAt == 0) {
-		return a.since + 2*formerWords
+		return max(a.since, r.joinedAt) + 2*formerWords
 	}
 	return a.since + LastWords
 }
@@ -226,6 +222,9 @@ func (r *Relay) setDeadline(more bool) {
 		soonest(at)
 	}
 	if at, ok := r.nextProbe(); ok {
+		soonest(at)
+	}
+	if at, ok := r.nextCount(); ok {
 		soonest(at)
 	}
 	if more {

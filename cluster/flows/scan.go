@@ -13,9 +13,13 @@ import (
 // The kernel lists its table by position, so a pass skips some entries while others come and go. Passes
 // are repeated while each finds less than half as many unknown entries as the one before. The rest are
 // connections whose first report is still on its way.
+//
+// A restart loses the queued closes, which pile up without quorum. So while there is no table yet, a scan
+// peeks at the VIPs that are here and queues their closed entries. Otherwise the first walk would reopen them.
 type scan struct {
 	id            uint64 // of the last Scan
 	running       bool
+	peeks         bool          // it is only for closes, and any other may replace it
 	began, next   time.Duration // next is the earliest time for another pass
 	read          int           // entries in this pass
 	found, before int           // unknown entries in this pass, and in the one that it repeats
@@ -44,7 +48,7 @@ func (r *Relay) Scanning() (state ScanState, scanning bool) {
 // without an owner are in every kernel, so those are only read if the kernel has not been syncing.
 func (r *Relay) workerStarted(h Host) {
 	for _, a := range r.moving {
-		a.unread, a.reading = true, false
+		a.unread, a.reading, a.peeked, a.peeking = true, false, false, false
 	}
 	ownerless := len(h.Active) > 0 || len(h.Moving) == 0
 	r.rest.unread, r.rest.reading = r.rest.unread || r.rest.reading || h.Fresh && !h.Kept && ownerless, false
@@ -66,7 +70,7 @@ func (r *Relay) compareTables(t, had *Table) {
 	for _, a := range r.addresses() {
 		now, was := t.VIP(a.table.Addr), had.VIP(a.table.Addr)
 		older := now.Epoch < was.Epoch || now.Epoch == was.Epoch && t.said(r.self, now.Addr) < had.said(r.self, now.Addr)
-		a.unread = a.unread || a.here && older
+		a.unread, a.ahead = a.unread || a.here && older, older
 	}
 }
 
@@ -80,8 +84,15 @@ func (r *Relay) readable(a *address) bool {
 }
 
 func (r *Relay) nextScan() (at time.Duration, ok bool) {
-	return r.scan.next, !r.scan.running && (r.readable(r.rest) || slices.ContainsFunc(r.moving, r.readable))
+	return r.scan.next, (!r.scan.running || r.scan.peeks) && r.anyReadable() ||
+		!r.scan.running && slices.ContainsFunc(r.moving, r.peekable)
 }
+
+func (r *Relay) anyReadable() bool {
+	return r.readable(r.rest) || slices.ContainsFunc(r.moving, r.readable)
+}
+
+func (r *Relay) peekable(a *address) bool { return a.here && !a.peeked && !r.sink.began }
 
 func (r *Relay) startScan() {
 	if r.overloaded {
@@ -90,12 +101,16 @@ func (r *Relay) startScan() {
 	if at, ok := r.nextScan(); !ok || r.now < at {
 		return
 	}
+	peeks := !r.anyReadable()
 	for _, a := range r.addresses() {
-		if r.readable(a) {
+		if a.peeking = a != r.rest && r.peekable(a); a.peeking {
+			a.peeked = true
+		} else if r.readable(a) {
 			a.unread, a.reading = false, true
 		}
 	}
-	r.scan = scan{id: r.scan.id + 1, running: true, began: r.now, before: r.scan.before, missing: r.scan.missing}
+	r.scan = scan{id: r.scan.id + 1, running: true, peeks: peeks, began: r.now, before: r.scan.before,
+		missing: r.scan.missing}
 	r.actions = append(r.actions, Scan{ID: r.scan.id})
 }
 
@@ -106,15 +121,17 @@ func (r *Relay) discovers(e connsync.Entry) bool {
 	var space keySpace
 	a, key, row := r.addressOf(e), appendKey(space[:0], e), r.t.row(e)
 	switch {
-	case a != r.rest && (!a.here || !a.reading) || e.Opens() || r.sink.reroutes.has(e):
+	case a != r.rest && (!a.here || !a.reading && !a.peeking) || e.Opens() || r.sink.reroutes.has(e):
 		return false
-	case a.items[string(key)] != nil || r.asked != nil && r.asked.keys[string(key)] != nil:
+	case a.items[string(key)] != nil || r.asked.index()[string(key)] != nil:
+		return false
+	case a.peeking && (!e.Closes() || r.all.total() >= maxQueued/2):
 		return false
 	case row == nil:
 	case a == r.rest: // this kernel's entry may be an outdated copy
 		return false
-	case e.Closes(): // an injection may have caused that, and the copies are better kept
-		return false
+	case e.Closes():
+		return !row.Closes() && row.Server() == e.Server()
 	case row.Server() != e.Server():
 		if e.IsTemplate() { // the table has the one that was used last
 			return false
@@ -132,6 +149,13 @@ func (r *Relay) discovers(e connsync.Entry) bool {
 func (r *Relay) endScan(h Heard) {
 	s := &r.scan
 	if !s.running || h.ScanEnd != s.id {
+		return
+	}
+	for _, a := range r.moving {
+		a.peeking = false
+	}
+	if s.peeks {
+		*s = scan{id: s.id}
 		return
 	}
 	repeat := s.found > 0 && (s.before == 0 || 2*s.found < s.before)

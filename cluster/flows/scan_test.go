@@ -86,3 +86,36 @@ func TestFlushFollowsTheQueue(t *testing.T) {
 		t.Errorf("flushed %d with %d connections in the table", d1.flushed, d1.table.Len())
 	}
 }
+
+// An owner sees connections close without quorum, and restarts before it could say so.
+func TestRestartWithoutQuorumKeepsCloses(t *testing.T) {
+	w, d1, d2 := pairWithOwner(t)
+	d1.says(many(0, 100, established)...)
+	w.run(time.Second)
+	d1.cut()
+	closed := many(0, 40, finWait)
+	for k := range closed {
+		closed[k].Mark += 1000
+	}
+	d1.says(closed...)
+	w.run(10 * time.Second)
+	d1.stop()
+	d1.start(false) // a clean exit has stopped the sync daemons
+	d1.work++       // it cannot join yet
+	d1.step(d1.host(true, false))
+	d1.step(Programmed{})
+	w.run(10 * time.Second)
+	d1.join()
+	w.run(10 * time.Second)
+	for _, d := range []*director{d1, d2} {
+		open := 0
+		for _, c := range d.kernel {
+			if c.State == established {
+				open++
+			}
+		}
+		if open != 60 {
+			t.Errorf("%s has %d established connections, want 60", d.name, open)
+		}
+	}
+}

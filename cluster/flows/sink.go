@@ -54,6 +54,15 @@ type walk struct {
 	first bool                // through a table of which the kernel has not got everything yet
 	had   *Table              // but all of this
 	soon  bool                // it does not wait for walkRest
+	// reroutes are the real servers whose templates the kernel may have on other servers.
+	reroutes map[netip.Addr]bool
+}
+
+func (w *walk) reroute(server netip.Addr) {
+	if w.reroutes == nil {
+		w.reroutes = map[netip.Addr]bool{}
+	}
+	w.reroutes[server] = true
 }
 
 const (
@@ -284,7 +293,8 @@ func (r *Relay) walkOn(i *Inject, look *int) {
 				r.giveWalked(i, e, w)
 				return
 			}
-			rerouted := w.had != nil && sticks(e) && w.had.isElsewhere(e) // a later walk would not know
+			rerouted := w.had != nil && sticks(e) && w.had.isElsewhere(e) || // a later walk would not know
+				e.IsTemplate() && w.reroutes[e.Server().Addr()] && r.find(vip) != nil && !r.Here(vip)
 			if a := r.find(vip); a == nil || !a.here && (a.released || rerouted) || w.first && r.missing(a, e) ||
 				a.lacks && !r.knows(a, e) {
 				r.give(i, e, rerouted)
@@ -389,7 +399,7 @@ func (r *Relay) missing(a *address, e connsync.Entry) bool {
 		return false
 	case s.walk.had != nil:
 		row := s.walk.had.row(e)
-		return row == nil || !alike(row, e)
+		return row == nil || !alike(row, e) && !a.ahead
 	}
 	return !s.kept || a.table.Owner != r.self
 }
@@ -401,7 +411,7 @@ func (r *Relay) knows(a *address, e connsync.Entry) bool {
 	if at, told := r.sink.own[string(key)]; told && at >= a.since {
 		return true
 	}
-	return a.items[string(key)] != nil || r.asked != nil && r.asked.keys[string(key)] != nil
+	return a.items[string(key)] != nil || r.asked.index()[string(key)] != nil
 }
 
 // listening says that it matters what this kernel knows by itself: it lacks connections of the

@@ -57,6 +57,7 @@ type Table struct {
 
 	// The rest is of this director alone.
 	displaced   uint64 // established connections and templates among full
+	edits       uint64 // rows that were added, changed or removed
 	origin      *byte  // another one after each Restore
 	claimed     int64  // revision of the last change of an owner
 	templates   int64  // revision of the last word about a template
@@ -116,6 +117,16 @@ func (t *Table) Full() uint64 { return t.full }
 // Displaced is how many of those were established connections or templates, since the table was created
 // or restored.
 func (t *Table) Displaced() uint64 { return t.displaced }
+
+// Established counts the open TCP and SCTP connections. It reads the whole table.
+func (t *Table) Established() (n int) {
+	t.Walk(new(Place), t.Len(), func(e connsync.Entry) {
+		if isCounted(e) && !e.IsTemplate() {
+			n++
+		}
+	})
+	return n
+}
 
 // Marks returns the last ones, the latest last.
 func (t *Table) Marks() []Mark { return slices.Clone(t.marks) }
@@ -194,6 +205,7 @@ func (t *Table) put(v *VIP, e connsync.Entry, hash uint64) (fresh, rerouted bool
 			return false, false
 		}
 		place, fresh = s.add(e, hash), true
+		t.edits++
 		v.Conns++
 		v.Digest += digest(e)
 	} else if row := s.at(place); !alike(row, e) {
@@ -201,6 +213,7 @@ func (t *Table) put(v *VIP, e connsync.Entry, hash uint64) (fresh, rerouted bool
 		// A connection keeps its real server and firewall mark. If they differ, the client has
 		// reused its port and the report of the close was lost or overtaken.
 		fresh = row.Server() != e.Server() || row.Mark() != e.Mark() || row.Closes() != e.Closes()
+		t.edits++
 		v.Digest += digest(e) - digest(row)
 		copy(s.change(place), e)
 	}
@@ -247,6 +260,7 @@ func (t *Table) maxOf(s store) int {
 func (t *Table) remove(s store, place int) {
 	row := s.at(place)
 	v := t.belongs(row)
+	t.edits++
 	v.Conns--
 	v.Digest -= digest(row)
 	s.remove(place)

@@ -36,6 +36,8 @@ type world struct {
 	trace     func(format string, args ...any)
 
 	clockStopped bool // the table's, as without a leader
+	counts       bool // the kernels answer a Count
+	pools        []connsync.Pool
 }
 
 type event struct {
@@ -83,6 +85,10 @@ type director struct {
 	waiting  []Event // while frozen
 
 	learnsAt time.Duration // when the relay learns of the last VIP that arrived
+
+	mute             bool                  // the kernel reports nothing
+	refuses          func(key string) bool // injections; may be nil
+	opened, halfOpen int                   // the kernel's counters
 }
 
 type word struct {
@@ -345,6 +351,8 @@ func (d *director) step(ev Event) {
 				})
 			case Scan:
 				d.scan(a.ID)
+			case Count:
+				d.count(a)
 			case Probe:
 				d.tell(Heard{Marker: a.ID})
 			case Flushed:
@@ -415,6 +423,9 @@ func (d *director) inject(a Inject) {
 	m := connsync.Entries(a.Entries, a.Count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		key := string(appendKey(nil, e))
+		if d.refuses != nil && d.refuses(key) {
+			continue
+		}
 		old, has := d.has(key)
 		if has && e.IsTemplate() { // nothing but its time begins anew, whatever the message says
 			d.until[key] = d.now + time.Duration(e.Timeout())*time.Second
@@ -464,6 +475,9 @@ func (d *director) says(list ...connsync.Conn) {
 
 // tell passes a message from the kernel to the relay, in order.
 func (d *director) tell(h Heard) {
+	if d.mute {
+		return
+	}
 	d.heardAt = max(d.heardAt, d.now+d.upTo(100*time.Millisecond))
 	work := d.work
 	d.after(d.heardAt-d.now, func() {

@@ -32,7 +32,7 @@ var layer = map[string][]string{
 	"ipvs":                       {},
 	"ipvs/connsync":              {},
 	"ipvs/ipvstest":              {"ipvs"},
-	"ipvs/kernel":                {"ipvs", "ipvs/connsync"},
+	"ipvs/kernel":                {"internal/nowait", "ipvs", "ipvs/connsync"},
 	"cluster":                    {},
 	"cluster/rollout":            {"cluster"},
 	"cluster/flows":              {"cluster", "ipvs/connsync"},

@@ -24,7 +24,7 @@ func Dump(ctx context.Context, take func(entries []byte, count int)) error {
 	var entries []byte
 	count, began := 0, time.Now()
 	return connPages(ctx, func(c ipvs.Conn) {
-		if e, ok := entryOf(c); ok {
+		if e, ok := EntryOf(c); ok {
 			entries, count = connsync.AppendEntry(entries, e), count+1
 		}
 	}, func() {
@@ -52,9 +52,9 @@ var (
 	statesTemplate = []string{"NONE", "ASSURED"}
 )
 
-// entryOf returns a connection as in a message, or false if it cannot be told: the data of a
+// EntryOf returns a connection as in a message, or false if it cannot be told: the data of a
 // persistence engine are not in /proc.
-func entryOf(c ipvs.Conn) (connsync.Entry, bool) {
+func EntryOf(c ipvs.Conn) (connsync.Entry, bool) {
 	e := connsync.Conn{Client: c.Client, Virtual: c.Virtual, Server: c.Server,
 		Timeout: max(uint32(c.Expires/time.Second), 1)} // 0 would be a full period
 	states := []string{c.State}

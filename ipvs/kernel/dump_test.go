@@ -33,7 +33,7 @@ func TestEntryOf(t *testing.T) {
 		if !ok {
 			t.Errorf("%s: cannot be read", c.line)
 		}
-		e, ok := entryOf(conn)
+		e, ok := EntryOf(conn)
 		got := ""
 		if ok {
 			got = fmt.Sprintf("%d %d %#x %v %v %v %d", e.Protocol(), e.State(), uint32(e.Flags()), e.Client(),

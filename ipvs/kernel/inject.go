@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -166,6 +167,9 @@ func (s *Sync) findTaker() (t taker, unread uint64, err error) {
 		}
 		if err != nil {
 			return t, 0, err
+		}
+		if !bytes.Contains(line, []byte(s.backup)) {
+			continue
 		}
 		// number, local address, remote one, state, bytes to send and to read, timer,
 		// retransmissions, user, timeout, inode, references, pointer, drops

@@ -5,31 +5,36 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"os"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/nowait"
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 )
 
-// The master daemon keeps the last connection back for up to two seconds, until the next one has
-// no room in the same message. So there is a private service on lo, and a packet to it, from
-// another client each time, makes a connection that pushes out the one before.
+// The master daemon keeps a message back for up to three seconds, until the next connection has no
+// room in it. So there is a private service on lo. Packets to it, each from another client, make
+// connections that fill the message up.
 
 const (
 	// kickEvery is how long a connection waits at most, and kickIdle that after kickCalm without
 	// packets.
-	kickEvery = 20 * time.Millisecond
+	kickEvery = 50 * time.Millisecond
 	kickIdle  = 100 * time.Millisecond
-	kickCalm  = 5 * time.Second
-	// kickClients times kickEvery is more than ten seconds, net.ipv4.vs.sync_refresh_period:
-	// before that the kernel tells nothing new of the same connection.
-	kickClients = 520
+	kickCalm  = time.Second
+	// kickClients last for more than ten seconds, net.ipv4.vs.sync_refresh_period: before that the
+	// kernel tells nothing new of the same connection.
+	kickClients = ipvs.LocalBatch * int(10400*time.Millisecond/kickEvery)
+	// kickBusy reports between two looks show that the messages fill up by themselves.
+	kickBusy = 4 * ipvs.LocalBatch
+	// kickRepair is the least time between two attempts to restore the service.
+	kickRepair = 5 * time.Second
 )
 
 // kickService is the private service, and kickServer its real server: the socket that the packets
@@ -44,24 +49,30 @@ type kicker struct {
 	socket  *os.File
 	stats   *os.File // /proc/net/ip_vs_stats_percpu
 	buf     []byte
+	seen    []byte // its part with the counters, at the last look
 	packets uint64 // through IPVS, as of the last look
-	client  uint16
+	client  int
+
+	sent    atomic.Uint64 // its own packets since the last look
+	reports atomic.Uint64 // that Read has returned since the last look
+	owed    atomic.Bool   // a report may be waiting in the kernel
 }
 
-func openKicker() (k kicker, err error) {
+func (k *kicker) open() (err error) {
 	k.stats, err = os.Open("/proc/thread-self/net/ip_vs_stats_percpu")
 	if errors.Is(err, os.ErrNotExist) {
-		return k, ErrMissing
+		return ErrMissing
 	}
 	if err != nil {
-		return k, err
+		return err
 	}
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	// A blocking socket stays out of Go's poller. No call on it waits.
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return k, os.NewSyscallError("socket", err)
+		return os.NewSyscallError("socket", err)
 	}
 	k.socket = os.NewFile(uintptr(fd), "kick")
-	return k, errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),
+	return errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),
 		unix.Bind(fd, &unix.SockaddrInet4{Addr: kickServer.Addr().As4(), Port: int(kickServer.Port())}))
 }
 
@@ -86,27 +97,33 @@ func (s *Sync) Kick(ctx context.Context, b ipvs.Backend) error {
 	if err := b.Apply(add); err != nil {
 		return fmt.Errorf("cannot add the internal IPVS service that connection sync uses: %w", err)
 	}
-	calm, added := time.Duration(0), time.Now()
-	for {
-		flows, err := s.kick.flows()
-		if err != nil {
-			return errors.Join(fmt.Errorf("cannot check for IPVS traffic: %w", err), b.Apply(removeKick()))
+	ticker, err := nowait.NewTicker()
+	if err != nil {
+		return errors.Join(err, b.Apply(removeKick()))
+	}
+	defer func() { _ = ticker.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = ticker.Close() })()
+	calm, added, k := time.Duration(0), time.Now(), &s.kick
+	ticker.Run(func() (next time.Duration) {
+		var flows bool
+		if flows, err = k.flows(); err != nil {
+			err = fmt.Errorf("cannot check for IPVS traffic: %w", err)
+			return 0
 		}
-		pause := kickEvery
-		if !flows {
-			if calm += pause; calm > kickCalm {
-				pause = kickIdle
-			}
-		} else if calm = 0; !s.kick.push() && time.Since(added) > kickCalm {
+		if calm += kickEvery; flows {
+			calm = 0
+			k.owed.Store(true)
+		}
+		if k.reports.Swap(0) < kickBusy && k.owed.Swap(false) && !k.push() && time.Since(added) > kickRepair {
 			_ = b.Apply(add) // somebody has emptied the table
 			added = time.Now()
 		}
-		select {
-		case <-ctx.Done():
-			return b.Apply(removeKick())
-		case <-time.After(pause):
+		if calm > kickCalm {
+			return kickIdle
 		}
-	}
+		return kickEvery
+	})
+	return errors.Join(err, b.Apply(removeKick()))
 }
 
 // flows says whether packets other than its own have come through IPVS since the last time.
@@ -114,62 +131,64 @@ func (k *kicker) flows() (bool, error) {
 	if k.buf == nil {
 		k.buf = make([]byte, 64<<10)
 	}
-	n, err := k.stats.ReadAt(k.buf, 0)
-	if err != nil && !errors.Is(err, io.EOF) {
+	own, n := k.sent.Swap(0), 0
+	err := control(k.stats, func(fd int) (err error) {
+		n, err = nowait.ReadStart(fd, k.buf)
+		return err
+	})
+	counters, _, _ := bytes.Cut(k.buf[:n], []byte("~")) // the sum after it is two seconds old
+	if err != nil || bytes.Equal(counters, k.seen) {
 		return false, err
 	}
+	k.seen = append(k.seen[:0], counters...)
 	sum := uint64(0)
-	for line := range bytes.Lines(k.buf[:n]) {
-		f := bytes.Fields(line) // processor, connections, packets in, packets out, bytes in, bytes out
-		if len(f) != 6 {
-			continue
-		}
-		if string(f[0]) == "~" { // the sum, which is two seconds old
-			break
-		}
-		packets, err := strconv.ParseUint(string(f[2]), 16, 64)
-		if err == nil {
+	for line := range bytes.Lines(counters) {
+		if f := bytes.Fields(line); len(f) == 6 { // processor, connections, packets in and out, bytes in and out
+			packets, _ := strconv.ParseUint(string(f[2]), 16, 64) // 0 for the heading
 			sum += packets
 		}
 	}
 	before := k.packets
 	k.packets = sum
-	return sum != before, nil
+	return sum != before+own, nil
 }
 
-// push makes a connection, and says whether the packet of the last one has arrived. Where it does
-// not, connections are known later, and that is all.
+// push fills the master daemon's message, and says whether any packet has arrived. Where none
+// does, connections are known later, and that is all.
 func (k *kicker) push() (arrived bool) {
-	k.client = (k.client + 1) % kickClients
-	raw, err := k.socket.SyscallConn()
-	if err != nil {
-		return false
+	for range ipvs.LocalBatch {
+		k.client = (k.client + 1) % kickClients
+		_ = k.send([4]byte{127, 81, 1 + byte(k.client>>8), byte(k.client)})
 	}
-	_ = raw.Control(func(fd uintptr) {
+	_ = control(k.socket, func(fd int) error {
 		for b := [1]byte{}; ; arrived = true {
-			if _, err := unix.Read(int(fd), b[:]); err != nil {
-				break
+			if _, err := nowait.Receive(fd, b[:], 0); err != nil {
+				return nil
 			}
 		}
 	})
-	if k.send([4]byte{127, 81, 1 + byte(k.client>>8), byte(k.client)}) == nil {
-		k.packets++
-	}
 	return arrived
 }
 
 // send sends a packet to the private service. It is safe for concurrent use.
 func (k *kicker) send(from [4]byte) error {
-	raw, err := k.socket.SyscallConn()
+	return control(k.socket, func(fd int) error {
+		err := nowait.SendUDP(fd, []byte{0}, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from}), kickService)
+		if err == nil {
+			k.sent.Add(1)
+		}
+		return os.NewSyscallError("sendmsg", err)
+	})
+}
+
+// control calls do with the descriptor of a file, unless that is closed.
+func control(f *os.File, do func(fd int) error) error {
+	raw, err := f.SyscallConn()
 	if err != nil {
 		return err
 	}
-	var failed error
-	err = raw.Control(func(fd uintptr) {
-		_, failed = unix.SendmsgN(int(fd), []byte{0}, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from}),
-			&unix.SockaddrInet4{Addr: kickService.Addr().As4(), Port: int(kickService.Port())}, 0)
-	})
-	return errors.Join(err, os.NewSyscallError("sendmsg", failed))
+	closed := raw.Control(func(fd uintptr) { err = do(int(fd)) })
+	return errors.Join(closed, err)
 }
 
 // isKick says that a connection is one of push.

@@ -21,6 +21,7 @@ func (s *Sync) Mark() (uint32, error) {
 	if err := s.kick.send([4]byte{127, 81, 0x80 | byte(n>>8), byte(n)}); err != nil {
 		return n, fmt.Errorf("cannot send a marker through IPVS: %w", err)
 	}
+	s.kick.owed.Store(true)
 	return n, nil
 }
 

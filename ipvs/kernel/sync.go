@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/nowait"
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 )
@@ -30,7 +31,8 @@ type Sync struct {
 	// they cannot.
 	Unguarded error
 
-	in      *os.File
+	in      *os.File // outside Go's poller, which would wake the process for every message
+	ready   *nowait.Epoll
 	buf     [4096]byte // of one message: the master sends short ones, see ipvs.LocalDaemons
 	garbled atomic.Uint64
 
@@ -48,7 +50,7 @@ type Sync struct {
 }
 
 const (
-	// syncBuffer has room for 40,000 connections that are told at once. The memory is used only
+	// syncBuffer has room for 400,000 connections that are told at once. The memory is used only
 	// then.
 	syncBuffer = 16 << 20
 	// loopback is the index of lo in every network namespace.
@@ -63,7 +65,7 @@ var syncGroup = [4]byte{224, 0, 0, 81}
 func OpenSync() (*Sync, error) {
 	s, err := openSync()
 	if err == nil {
-		s.kick, err = openKicker()
+		err = s.kick.open()
 	}
 	if err != nil {
 		_ = s.Close()
@@ -82,7 +84,13 @@ func openSync() (*Sync, error) {
 	s.markers.sent.Store(first)
 	s.markers.read.Store(first)
 	var err error
-	s.in, err = listen(syncGroup, master.Port)
+	s.in, err = listenWith(syncGroup, master.Port, 0)
+	if err == nil {
+		s.ready, err = nowait.NewEpoll()
+	}
+	if err == nil {
+		err = control(s.in, func(fd int) error { return s.ready.Arm(unix.EPOLL_CTL_ADD, fd) })
+	}
 	if err == nil { // the address tells it from the daemon's in /proc/net/udp
 		s.out, err = listen([4]byte{}, backup.Port)
 	}
@@ -95,7 +103,11 @@ func openSync() (*Sync, error) {
 // listen opens a socket that gets what is multicast to a port on lo. It does not block, so that
 // Close ends a Read.
 func listen(addr [4]byte, port int) (*os.File, error) {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	return listenWith(addr, port, unix.SOCK_NONBLOCK)
+}
+
+func listenWith(addr [4]byte, port, flags int) (*os.File, error) {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|flags, 0)
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
 	}
@@ -119,6 +131,9 @@ func listen(addr [4]byte, port int) (*os.File, error) {
 // Close ends Read and Inject.
 func (s *Sync) Close() error {
 	var errs []error
+	if s.ready != nil {
+		errs = append(errs, s.ready.Close())
+	}
 	for _, f := range []*os.File{s.in, s.out, s.sockets, s.kick.socket, s.kick.stats} {
 		if f != nil {
 			errs = append(errs, f.Close())
@@ -131,41 +146,42 @@ func (s *Sync) Close() error {
 // in a message, see connsync.Entries. They are in b, of which it uses the capacity: 64 KB serve
 // well.
 func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
-	raw, err := s.in.SyscallConn()
-	if err != nil {
-		return nil, 0, err
-	}
 	entries = b[:0]
-	var failed error
-	marked := false
-	err = raw.Read(func(fd uintptr) (done bool) {
-		for len(entries)+len(s.buf) <= cap(entries) || count == 0 {
-			n, err := unix.Read(int(fd), s.buf[:])
-			switch {
-			case errors.Is(err, unix.EINTR):
-				continue
-			case errors.Is(err, unix.EAGAIN):
-				return count > 0 || marked
-			case err != nil:
-				failed = os.NewSyscallError("read", err)
-				return true
-			}
-			m, err := connsync.Open(s.buf[:n])
-			for e := m.Next(); e != nil; e = m.Next() {
-				if !isKick(e) {
-					entries = connsync.AppendEntry(entries, e)
-					count++
-				} else if s.markers.note(e) {
-					marked = true
+	for marked := false; ; {
+		err = control(s.in, func(fd int) error {
+			for len(entries)+len(s.buf) <= cap(entries) || count == 0 {
+				n, err := nowait.Receive(fd, s.buf[:], 0)
+				if errors.Is(err, unix.EAGAIN) && count == 0 && !marked {
+					return s.ready.Arm(unix.EPOLL_CTL_MOD, fd)
+				} else if errors.Is(err, unix.EAGAIN) {
+					return nil
+				} else if err != nil {
+					return os.NewSyscallError("recv", err)
+				}
+				m, err := connsync.Open(s.buf[:n])
+				for e := m.Next(); e != nil; e = m.Next() {
+					if !isKick(e) {
+						entries = connsync.AppendEntry(entries, e)
+						count++
+					} else if s.markers.note(e) {
+						marked = true
+					}
+				}
+				if err != nil || m.Err() != nil {
+					s.garbled.Add(1)
 				}
 			}
-			if errors.Join(err, m.Err()) != nil {
-				s.garbled.Add(1)
-			}
+			return nil
+		})
+		if err != nil || count > 0 || marked {
+			s.kick.reports.Add(uint64(count))
+			return entries, count, err
 		}
-		return true
-	})
-	return entries, count, errors.Join(err, failed)
+		var event [1]unix.EpollEvent
+		if _, err := s.ready.Wait(event[:]); err != nil {
+			return nil, 0, err
+		}
+	}
 }
 
 // Lost is how many messages the kernel had no room for, because nobody has read those before, and

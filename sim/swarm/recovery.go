@@ -22,6 +22,9 @@ func (g *generator) recovery() {
 	if g.tried { // what a lost director has pushed is taken back after a minute, and nothing is pushed before
 		g.run(time.Minute)
 	}
+	if g.held() && g.lvs.churn { // a failover may lose a connection that has just been opened
+		g.say("reconnect c3 1h")
+	}
 	g.noOrders()
 	g.configure(strings.Join(g.nodes, " "), g.conf(g.prio, ""))
 	g.run(time.Second)

@@ -20,7 +20,11 @@ type balanced struct {
 	extra   string // options of the virtual server
 	sorry   bool   // it has a sorry server
 	shared  int    // so many directors check each real server; 0: each for itself
+	churn   bool   // the long-lived connections are closed and reopened during the faults
+	brief   bool   // the timeouts are briefTimeout, so that outages outlast them
 }
+
+const briefTimeout = 60 * time.Second
 
 // services draws them, for a fifth of all seeds, from a stream of its own. Another twelfth has
 // shared checks: that takes a cluster of three.
@@ -35,6 +39,7 @@ func (g *generator) services(seed uint64) {
 		return
 	}
 	b.sorry = wire.NewStream(seed, "sorry").Below(3) == 0
+	b.churn, b.brief = wire.NewStream(seed, "churn").Below(3) > 0, wire.NewStream(seed, "brief").Below(2) == 0
 	b.algo = []string{"rr", "wrr", "wlc", "sh"}[dice.Below(4)]
 	b.retry, b.delay = 1+int(dice.Below(3)), 1+int(dice.Below(4))
 	for i := range b.weights {
@@ -69,6 +74,14 @@ func (g *generator) survive() {
 // anybody a connection, even if it hears of them late. One of priority 255 does not wait for them.
 func (g *generator) back(verb string) {
 	if !g.held() || g.owner || !strings.HasPrefix(verb, "crash") {
+		return
+	}
+	if g.lvs.brief && !g.corrupts { // in a pair, the shared table's clock is stopped meanwhile
+		g.run(briefTimeout + 30*time.Second)
+		g.say("start %s", g.best(false))
+		g.run(40 * time.Second)
+		g.say("expect connections lost=0")
+		g.say("check live")
 		return
 	}
 	g.say("cut *>%s proto=raft", g.best(false))
@@ -121,6 +134,9 @@ func (b *balanced) conf() string {
 	var c strings.Builder
 	if b.shared > 0 {
 		fmt.Fprintf(&c, "global_defs {\n    shared_checks %d\n}\n", b.shared)
+	}
+	if b.brief {
+		fmt.Fprintf(&c, "global_defs {\n    lvs_timeouts tcp %.0f\n}\n", briefTimeout.Seconds())
 	}
 	fmt.Fprintf(&c, "virtual_server 10.0.0.100 80 {\n    protocol TCP\n    lb_kind DR\n    lb_algo %s\n    delay_loop %d\n    retry %d\n    delay_before_retry 1\n%s",
 		b.algo, b.delay, b.retry, b.extra)

@@ -168,6 +168,9 @@ func (g *generator) cluster(seed uint64) {
 	}
 	if g.held() {
 		g.say("load c3 10.0.0.100:80 keep every=100ms")
+		if g.lvs.churn {
+			g.say("reconnect c3 2s")
+		}
 	}
 	g.run(time.Duration(1+g.below(8)) * time.Second)
 }

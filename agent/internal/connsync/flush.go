@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"time"
 
 	"quorate/agent/fleet"
 	"quorate/api"
@@ -17,7 +18,7 @@ func (s *Service) flushLocal(ctx context.Context) (api.Flows, error) {
 	ctx, cancel := context.WithTimeout(ctx, api.FlushWait)
 	defer cancel()
 	flushed := s.Sharing.Flush(ctx)
-	f := s.Sharing.Status()
+	f := s.status()
 	f.Flushed = flushed
 	return f, nil
 }
@@ -53,6 +54,42 @@ func (s *Service) flushOwners(ctx context.Context) {
 		}
 		if !again || !pulse.Sleep(ctx, handoverPoll) {
 			return
+		}
+	}
+}
+
+// measureWait limits each half of a marker's way: into the table, and from there into the backups' kernels.
+const measureWait = 1500 * time.Millisecond
+
+// measure sends a marker from the kernel of every director in states to those of the others. It returns
+// their later states, and the directors that a marker did not pass. A flush also starts an audit.
+func (s *Service) measure(ctx context.Context,
+	states []api.Answer[api.Flows]) (later []api.Answer[api.Flows], unconfirmed []string) {
+	answers, able := map[string]bool{}, map[string]bool{}
+	for _, a := range states {
+		answers[a.Node] = a.Err == nil
+		able[a.Node] = a.Err == nil && a.Got.Joined && a.Got.Audit != nil
+	}
+	flushing, cancel := context.WithTimeout(ctx, measureWait)
+	defer cancel()
+	goal, flushed := int64(0), map[string]bool{}
+	for _, a := range fleet.Ask(flushing, s.fleet, func(name string) bool { return able[name] }, s.flushLocal,
+		func(ctx context.Context, c *api.Client) (api.Flows, error) { return c.Flush(ctx) }) {
+		if flushed[a.Node] = a.Err == nil && a.Got.Flushed; flushed[a.Node] {
+			goal = max(goal, a.Got.Rev)
+		}
+	}
+	silent := slices.DeleteFunc(states, func(a api.Answer[api.Flows]) bool { return a.Err == nil })
+	for limit := time.Now().Add(measureWait); ; {
+		later, unconfirmed = s.states(ctx, func(name string) bool { return answers[name] }), nil
+		behind := false
+		for _, a := range later {
+			if able[a.Node] && a.Err == nil && (a.Got.Injected < goal || a.Got.Serves && !flushed[a.Node]) {
+				unconfirmed, behind = append(unconfirmed, a.Node), behind || a.Got.Injected < goal
+			}
+		}
+		if !behind || time.Now().After(limit) || !pulse.Sleep(ctx, handoverPoll) {
+			return append(later, silent...), unconfirmed
 		}
 	}
 }

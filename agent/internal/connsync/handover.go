@@ -113,9 +113,14 @@ func (h *handover) lacks(m directors.Move, from, to api.Flows) string {
 	case !known && from.Waiting > 0:
 		return fmt.Sprintf("%s did not receive %s that %s has yet to send", m.To,
 			api.Plural(from.Waiting, "connection"), m.From)
+	case !known && from.AtRisk > 0:
+		return fmt.Sprintf("%s lacks %s, because the kernel or the checker worker of %s has stopped reporting them",
+			m.To, atRisk(from), m.From)
 	case !known:
 		return fmt.Sprintf("%s may lack the latest connections, because the kernel or the checker worker of %s "+
 			"has stopped reporting them", m.To, m.From)
+	case to.Audit != nil && to.Audit.Missing > 0:
+		return fmt.Sprintf("the kernel of %s lacks %s", m.To, api.Plural(to.Audit.Missing, "connection"))
 	case to.Injected < goal:
 		return m.To + " did not receive the latest connections in time"
 	}

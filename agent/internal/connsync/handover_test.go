@@ -77,6 +77,8 @@ func TestHandoverNeedsTheMarker(t *testing.T) {
 		h.flushed([]api.Answer[api.Flows]{owner})
 		expect(100, "stopped reporting them", 0)
 	}
+	owner.Got.AtRisk = 49
+	expect(100, "d2 lacks at least 49 connections", 0)
 	owner.Got.Scan = &flows.ScanState{Read: 900, Missing: 800}
 	expect(100, "900 entries read, 800 were not synced", 0)
 	owner.Got.Scan, owner.Got.Flushed, owner.Got.Rev = nil, true, 120

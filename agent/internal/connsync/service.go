@@ -119,12 +119,25 @@ func (s *Service) initialSyncDone() {
 }
 
 // HandleLocal returns this director's sync state.
-func (s *Service) HandleLocal(*http.Request) (any, error) { return s.Sharing.Status(), nil }
+func (s *Service) HandleLocal(*http.Request) (any, error) { return s.status(), nil }
 
 // HandleCluster returns the sync state of all directors.
 func (s *Service) HandleCluster(r *http.Request) (any, error) {
 	states := s.states(r.Context(), everyone)
+	var unconfirmed []string
+	measured := r.URL.Query().Get("measure") == "true"
+	if measured {
+		states, unconfirmed = s.measure(r.Context(), states)
+	}
 	merged := api.MergeFlows(states)
+	for _, name := range unconfirmed {
+		merged.Unconfirm(name)
+	}
+	for k, n := range merged.Nodes {
+		if measured && n.Audit != nil && !n.Unconfirmed { // it lacks only what came after the marker
+			merged.Nodes[k].Lacks = 0
+		}
+	}
 	merged.SourceNAT = s.sourceNATOf(r.Context(), states, everyone)
 	return merged, nil
 }
@@ -140,6 +153,6 @@ func (s *Service) states(ctx context.Context, wanted func(name string) bool) []a
 		witness[m.Name] = m.Witness
 	}
 	return fleet.Ask(ctx, s.fleet, func(name string) bool { return !witness[name] && wanted(name) },
-		func(context.Context) (api.Flows, error) { return s.Sharing.Status(), nil },
+		func(context.Context) (api.Flows, error) { return s.status(), nil },
 		func(ctx context.Context, c *api.Client) (api.Flows, error) { return c.OwnFlows(ctx) })
 }

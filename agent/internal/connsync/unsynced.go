@@ -32,6 +32,11 @@ func (u *unsynced) check(last, now api.Flows) node.Condition {
 		c.Text = fmt.Sprintf("the shared table is full, so at least %d established connections "+
 			"would be missing on a director that reboots", u.state(now.Displaced-u.displacedAt))
 		c.Todo = "shorten lvs_timeouts or persistence_timeout, so that abandoned entries expire sooner"
+	case now.Stalled && last.Stalled:
+		now.AtRisk = int(u.state(uint64(now.AtRisk)))
+		c.Text = "the kernel has stopped reporting connections, so a failover would break " + atRisk(now)
+		c.Todo = "check that \"ipvsadm -L --daemon\" lists two daemons, that the firewall accepts all traffic on lo, " +
+			"and that no other program has changed net.ipv4.vs.sync_*"
 	case scan == nil || last.Scan == nil || !now.Joined: // flows.behind covers a missing quorum
 		u.stated = 0
 	case scan.Repair:

@@ -22,10 +22,10 @@ const watchInterval = 5 * time.Second
 func (s *Service) Watch(ctx context.Context) {
 	var last api.Flows
 	behind, wasInSync := false, false
-	var own unsynced
+	var own, copies unsynced
 	buckets := 0 // hash buckets of IPVS; 0 while unknown
 	for pulse.Sleep(ctx, pulse.Next(watchInterval)) {
-		now := s.Sharing.Status()
+		now := s.status()
 		was := behind
 		behind = isBehind(last, now)
 		wasInSync = wasInSync || now.Off == "" && !behind
@@ -35,6 +35,10 @@ func (s *Service) Watch(ctx context.Context) {
 			c.Text = "this director's IPVS table lacks some of the owner's connections, so they would " +
 				"break in a failover"
 			c.Todo = "clusterctl sync status"
+		} else if now.Audit != nil && now.Audit.Lasting > 0 {
+			c.Text = fmt.Sprintf("this director's IPVS table lacks at least %d of the owner's connections even after "+
+				"a repair, so they would break in a failover", copies.state(uint64(now.Audit.Lasting)))
+			c.Todo = "clusterctl sync verify"
 		}
 		s.self.SetCondition(c, "connection sync")
 		s.self.SetCondition(own.check(last, now), "connection sync")

@@ -105,6 +105,7 @@ func connsRequest(r *http.Request) (q api.ConnsRequest, err error) {
 		}
 	}
 	q.State, q.Node, q.ActiveOn = v.Get("state"), v.Get("node"), v.Get("active_on")
+	q.Synced = v.Get("synced") == "true"
 	if most := v.Get("most"); most != "" {
 		if q.Most, err = strconv.Atoi(most); err != nil || q.Most < 0 || q.Most > api.MaxConns {
 			return q, api.Errorf(api.CodeUsage, "invalid connection limit most=%q: expected a number from "+

@@ -42,6 +42,7 @@ type Conn struct {
 	dropped atomic.Uint64
 	garbled atomic.Uint64
 	closed  atomic.Bool
+	raw     atomic.Bool // see envelope
 
 	alive []byte   // see SendAlive
 	heard struct { // the last KindAlive that Recv has decoded
@@ -99,7 +100,7 @@ func OpenConn(f *os.File) (*Conn, error) {
 // Send hands one message to the kernel and never waits: with no room it fails with ErrFull and
 // counts.
 func (c *Conn) Send(m Message) error {
-	b, err := json.Marshal(m)
+	b, err := c.encode(m)
 	if err != nil {
 		return fmt.Errorf("encode %s message: %w", m.Kind, err)
 	}
@@ -170,8 +171,8 @@ func (c *Conn) Recv(ctx context.Context) (Message, error) {
 		if b != nil && bytes.Equal(b, c.heard.packet) {
 			return c.heard.alive, nil
 		}
-		var m Message
-		if b == nil || json.Unmarshal(b, &m) != nil || m.Kind == "" {
+		m, ok := c.decode(b)
+		if !ok {
 			c.garbled.Add(1)
 			continue
 		}

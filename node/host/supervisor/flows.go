@@ -15,12 +15,14 @@ type Flows struct {
 	Programmed *flows.Programmed `json:"programmed,omitempty"`
 	Heard      *flows.Heard      `json:"heard,omitempty"`
 	Seq        uint64            `json:"seq,omitempty"` // of Heard
+	Counted    *flows.Counted    `json:"counted,omitempty"`
 	Injected   *flows.Injected   `json:"injected,omitempty"`
 	// connections that the checker worker has not passed on since its start, by the reason
 	Dropped map[string]uint64 `json:"dropped,omitempty"`
-	Gap     bool              `json:"gap,omitempty"` // with Dropped: the kernel's own reports are among the new ones
+	Gap     bool              `json:"gap,omitempty"` // reports of the kernel were lost
 
 	Scan   *flows.Scan   `json:"scan,omitempty"`
+	Count  *flows.Count  `json:"count,omitempty"`
 	Probe  *flows.Probe  `json:"probe,omitempty"`
 	Inject *flows.Inject `json:"inject,omitempty"`
 	// up to which Seq the cluster worker has taken what was heard; it gets no more than a bit ahead

@@ -21,12 +21,15 @@ func ServiceSysctls() []event.Sysctl {
 }
 
 // connSyncSysctls make the kernel report a connection when it is established, when it closes, and
-// every ten seconds while it is in use.
+// every ten seconds while it is in use. The retry follows 1.25 s after a report, if the connection still sends.
+// Values that were tuned for lvs_sync_daemon would lose connections, so they are replaced.
 func connSyncSysctls() []event.Sysctl {
-	const otherwise = "the kernel may send too few or too many connection sync updates"
 	return []event.Sysctl{
-		{Name: "net.ipv4.vs.sync_threshold", Default: "3\t50", Want: "3\t0", Otherwise: otherwise},
-		{Name: "net.ipv4.vs.sync_refresh_period", Default: "0", Want: "10", Otherwise: otherwise},
+		{Name: "net.ipv4.vs.sync_threshold", Default: "3\t50", Want: "3\t0", Must: true},
+		{Name: "net.ipv4.vs.sync_refresh_period", Default: "0", Want: "10", Must: true},
+		{Name: "net.ipv4.vs.sync_retries", Default: "0", Want: "1", Must: true},
+		{Name: "net.ipv4.vs.sync_persist_mode", Default: "0", Want: "0", Must: true},
+		{Name: "net.ipv4.vs.sync_ports", Default: "1", Want: "1", Must: true},
 		{Name: "net.ipv4.vs.sync_version", Default: "1", Want: "1", Must: true},
 		// If set, this host would not balance anything.
 		{Name: "net.ipv4.vs.backup_only", Default: "0", Want: "0", Must: true},

@@ -22,6 +22,8 @@ type flowService struct {
 	servers     []flowServer // sorted by address; nil: there is no such service
 	persistence uint32       // seconds
 	port        uint16       // 0 for a firewall mark or all ports
+	off         bool         // its connections are not synced
+	key         *ipvs.Key
 }
 
 type flowServer struct {
@@ -48,7 +50,7 @@ func NewFlowServices(n int, at func(k int) (*config.VirtualServer, []ipvs.Servic
 		}
 		slices.SortStableFunc(servers, func(a, b flowServer) int { return a.addr.Compare(b.addr) })
 		for _, s := range frontends {
-			f.byKey[s.Key] = flowService{servers, uint32(s.Persistence / time.Second), s.Port}
+			f.byKey[s.Key] = flowService{servers, uint32(s.Persistence / time.Second), s.Port, !v.Syncs(), new(s.Key)}
 			if s.FWMark != 0 {
 				f.marks = append(f.marks, s.Key)
 			}
@@ -61,23 +63,31 @@ func NewFlowServices(n int, at func(k int) (*config.VirtualServer, []ipvs.Servic
 func (f *FlowServices) Len() int { return len(f.byKey) }
 
 // Complete fills in a connection's forwarding method, and its firewall mark if the sender gave none. It
-// reports false if the service is unknown or lacks the real server, so a peer cannot direct clients
-// elsewhere.
+// reports false if the service is unknown, is not synced or lacks the real server, so a peer cannot direct
+// clients elsewhere.
 func (f *FlowServices) Complete(e connsync.Entry) bool {
+	service, off := f.Place(e)
+	return service != nil && !off
+}
+
+// Place is Complete, but returns the entry's service, or nil, and whether that has "flows off".
+func (f *FlowServices) Place(e connsync.Entry) (service *ipvs.Key, off bool) {
 	v := f.find(e)
 	if v.complete(e) {
-		return true
+		return v.key, v.off
 	}
-	if v.servers != nil && v.port == e.Virtual().Port() {
-		return false
+	if v.servers != nil && v.port == e.Virtual().Port() || e.Mark() != 0 {
+		return nil, false
 	}
 	for _, k := range f.marks {
-		if e.Mark() == 0 && k.Addr.Is6() == e.Is6() && f.byKey[k].complete(e) {
-			e.SetMark(k.FWMark)
-			return true
+		if v := f.byKey[k]; k.Addr.Is6() == e.Is6() && v.complete(e) {
+			if service, off = v.key, v.off; !off { // of several candidates, a synced one is the safer guess
+				e.SetMark(k.FWMark)
+				break
+			}
 		}
 	}
-	return false
+	return service, off
 }
 
 // Bind is Complete for an entry that goes to the kernel. The kernel reports the template of a firewall
@@ -86,7 +96,10 @@ func (f *FlowServices) Bind(e connsync.Entry) bool {
 	if !f.Complete(e) {
 		return false
 	}
-	if r, ok := f.find(e).server(e); ok && e.Protocol() == 0 && r.forward == forwardFlags[ipvs.NAT] {
+	if e.Protocol() != 0 {
+		return true
+	}
+	if r, ok := f.find(e).server(e); ok && r.forward == forwardFlags[ipvs.NAT] {
 		e.SetServerPort(r.port)
 	}
 	return true
@@ -112,6 +125,7 @@ func (v flowService) complete(e connsync.Entry) bool {
 	e.SetForward(r.forward)
 	if e.Protocol() == 0 { // undoes Bind, so that all directors report a template alike
 		e.SetServerPort(0)
+		e.SetMark(v.key.FWMark) // /proc omits it, and the kernel needs it to find the real server
 	}
 	return true
 }

@@ -19,7 +19,7 @@ import (
 //   - A connection that a kernel saw close is never restored, unless the VIP moved before the close
 //     was in the log.
 //   - Directors that all reach each other have equal tables, and their kernels have the connections
-//     of the owner's kernel.
+//     of the owner's kernel, for at least as long.
 
 // FlowChange checks that a change which a director has applied came from the VIP's owner.
 func (j *Checker) FlowChange(t FlowTable, c flows.Change) {
@@ -118,24 +118,28 @@ func (j *Checker) unequal(list []*Host) string {
 
 // lacks compares the connections of a VIP in the owner's kernel and in another director's.
 func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
-	// Updates from before the owner took over do not count. A connection in use is synced again.
-	since, _ := j.history.Since(vip, func(held []string) bool { return len(held) == 1 && held[0] == owner.Name() })
-	// The same goes for updates from a time without a checker worker.
-	if since = max(since, owner.routed.decidingSince); j.world.Now()-h.routed.decidingSince < settled {
+	if j.world.Now()-max(owner.routed.decidingSince, h.routed.decidingSince) < settled {
 		return ""
 	}
 	due := func(c kernel.Flow) bool {
-		return c.Virtual.Addr() == vip && j.world.Now()-c.Synced >= settled && c.Synced >= since &&
+		return c.Virtual.Addr() == vip && j.world.Now()-c.Synced >= settled &&
 			owner.configures(c.Server.Addr()) && h.configures(c.Server.Addr())
 	}
+	// A close from before the owner took over may be one that no other director has seen.
+	since, _ := j.history.Since(vip, func(held []string) bool { return len(held) == 1 && held[0] == owner.Name() })
 	for _, c := range owner.Flows() {
-		if o, ok := h.Flow(c.Client, c.Virtual); due(c) && c.SyncedEstablished && c.Active && (!ok || o.Server != c.Server) {
+		switch o, ok := h.Flow(c.Client, c.Virtual); {
+		case !due(c) || !c.SyncedEstablished || !c.Active:
+		case !ok || o.Server != c.Server:
 			return fmt.Sprintf("%s has no IPVS entry for the connection from %v to %v (real server %v)",
 				h.Name(), c.Client, c.Virtual, c.Server)
+		case o.Until < c.Until && !c.Injected && c.Synced >= since:
+			return fmt.Sprintf("on %s, the connection from %v to %v expires %v earlier than on the VIP's owner",
+				h.Name(), c.Client, c.Virtual, (c.Until - o.Until).Round(time.Second))
 		}
 	}
 	for _, c := range h.Flows() {
-		if o, ok := owner.Flow(c.Client, c.Virtual); c.Active && ok && !o.Active && due(o) {
+		if o, ok := owner.Flow(c.Client, c.Virtual); c.Active && ok && !o.Active && due(o) && o.Synced >= since {
 			return fmt.Sprintf("%s still lists the connection from %v to %v as established, although it is "+
 				"closed on the VIP's owner",
 				h.Name(), c.Client, c.Virtual)

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"hash/fnv"
 	"maps"
 	"net/netip"
@@ -30,6 +31,7 @@ type ipvsState struct {
 
 	maglevs     map[ipvs.Key]*maglev
 	lastWeights map[destKey]int
+	timeouts    ipvs.Timeouts         // 0: the default
 	sloppy      bool                  // sloppy_tcp
 	packets     map[netip.Addr]uint64 // by VIP
 }
@@ -102,6 +104,9 @@ func (k *Kernel) useIPVS() *ipvsState {
 
 // SetSloppyTCP sets whether packets other than a SYN can create a connection.
 func (k *Kernel) SetSloppyTCP(on bool) { k.useIPVS().sloppy = on }
+
+// SetTimeouts sets the timeouts of connections. Zero selects the default.
+func (k *Kernel) SetTimeouts(t ipvs.Timeouts) { k.useIPVS().timeouts = t }
 
 // Packets returns how many packets IPVS has forwarded for each VIP.
 func (k *Kernel) Packets() map[netip.Addr]uint64 { return maps.Clone(k.useIPVS().packets) }
@@ -235,18 +240,19 @@ func (k *Kernel) forward(via, src, dst netip.Addr, t wire.TCP, data []byte) {
 
 // trackState updates a connection's state and timeout for a packet from the client.
 func (k *Kernel) trackState(c *ipvsConn, t wire.TCP) {
-	wait, active, before := connEstablished, c.active, c.state
+	finWait := cmp.Or(k.lvs.timeouts.TCPFin, connFinWait)
+	wait, active, before := cmp.Or(k.lvs.timeouts.TCP, connEstablished), c.active, c.state
 	switch {
 	case t.Flags&wire.RST != 0, t.Flags&wire.FIN != 0 && before == 0:
 		c.state, active, wait = stateClose, false, connReset
 	case t.Flags&wire.FIN != 0:
-		c.state, active, wait = stateFinWait, false, connFinWait
+		c.state, active, wait = stateFinWait, false, finWait
 	case t.Flags&wire.SYN != 0:
 		c.state, active, wait = stateSynRecv, true, connSynRecv
 	case active:
 		c.state = stateEstablished
 	default:
-		wait = connFinWait
+		wait = finWait
 	}
 	c.injected, c.replicated = false, c.replicated && c.state == before
 	k.setTimeout(c, active, wait)

@@ -113,7 +113,36 @@ func (k *Kernel) Dump() (entries []byte, count int) {
 			entries, count = connsync.AppendEntry(entries, e), count+1
 		}
 	}
+	for _, key := range slices.SortedFunc(maps.Keys(k.lvs.templates), func(a, b templateKey) int {
+		return cmp.Or(a.client.Compare(b.client), a.service.Compare(b.service))
+	}) {
+		if t := k.lvs.templates[key]; k.now()+time.Second <= t.until {
+			if e, err := k.describeTemplate(key, t).Entry(); err == nil {
+				entries, count = connsync.AppendEntry(entries, e), count+1
+			}
+		}
+	}
 	return entries, count
+}
+
+// Counters returns services with the connection counters of their real servers.
+func (k *Kernel) Counters(services []ipvs.Key) (ipvs.Table, error) {
+	l, templates := k.useIPVS(), map[destKey]uint32{}
+	for key, t := range l.templates {
+		if k.now() < t.until {
+			templates[destKey{key.service, t.dest}]++
+		}
+	}
+	table := slices.DeleteFunc(l.table.Clone(), func(e ipvs.Entry) bool { return !slices.Contains(services, e.Service.Key) })
+	for _, e := range table {
+		for at := range e.Destinations {
+			d := &e.Destinations[at]
+			key := destKey{e.Service.Key, d.AddrPort()}
+			n := l.counts[key]
+			d.ActiveConns, d.InactiveConns, d.PersistentConns = uint32(n.active), uint32(n.inactive), templates[key]
+		}
+	}
+	return table, nil
 }
 
 func sortedConns(l *ipvsState) []connKey {
@@ -128,10 +157,14 @@ func (k *Kernel) syncTemplate(key templateKey, t *template) {
 		return
 	}
 	t.synced = k.now()
-	k.queueSync(connsync.Conn{Protocol: wire.ProtoTCP, Flags: connsync.Template | connsync.Inactive,
+	k.queueSync(k.describeTemplate(key, t))
+}
+
+func (k *Kernel) describeTemplate(key templateKey, t *template) connsync.Conn {
+	return connsync.Conn{Protocol: wire.ProtoTCP, Flags: connsync.Template | connsync.Inactive,
 		State:  stateAssured,
 		Client: netip.AddrPortFrom(key.client, 0), Virtual: netip.AddrPortFrom(key.service.Addr, key.service.Port),
-		Server: t.dest, Timeout: uint32((t.until - k.now()) / time.Second)})
+		Server: t.dest, Timeout: uint32((t.until - k.now()) / time.Second)}
 }
 
 // Inject passes connections to the backup daemon.

@@ -183,11 +183,12 @@ type Flow struct {
 	// connection was established then.
 	Synced            time.Duration
 	SyncedEstablished bool
+	Until             time.Duration // when it expires without another packet
 }
 
 func (c *ipvsConn) copy() Flow {
 	return Flow{c.key.client, c.key.virtual, c.dest.dest, c.active, c.injected, c.replicated, c.synced,
-		c.syncedState == stateEstablished}
+		c.syncedState == stateEstablished, c.until}
 }
 
 // Flow returns an IPVS connection. IPVS must be in use.

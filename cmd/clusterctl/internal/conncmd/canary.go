@@ -3,6 +3,7 @@ package conncmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"maps"
 	"net"
@@ -46,6 +47,10 @@ func Sync(c *cli.Session) *cobra.Command {
 are checked again for 10 s, because connections open and close during the
 comparison.
 
+A table of more than 30,000 entries takes too long to list. The command then
+compares each kernel's counters for every real server, waits for any repair, and
+shows its progress on standard error.
+
 With the ADDRESS:PORT of a virtual_server, open a test connection from this host
 and report how long it takes to sync to every director. Run this test on a
 client, not on a director. The client needs a context file for --context (see
@@ -76,7 +81,13 @@ prevents connections from surviving a failover.`,
 						"kernel's connections with clusterctl conn --node NAME")
 			}
 			if len(args) == 0 {
-				x, err := verifyAll(ctx, cl, names, canaryWait)
+				x, err := comparison{}, errTooLarge
+				if !tooLarge(s) {
+					x, err = verifyAll(ctx, cl, names, canaryWait)
+				}
+				if errors.Is(err, errTooLarge) {
+					x, err = verifyCounters(cmd.Context(), s, cmd.ErrOrStderr(), measurer(c))
+				}
 				if err != nil {
 					return err
 				}

@@ -29,21 +29,22 @@ func syncStatus(c *cli.Session, name string) *cobra.Command {
 		Use: name, Short: "show which connections would survive a failover",
 		Args: console.NoArgs,
 		Long: `Show the state of connection sync. A connection survives a failover if every
-director's kernel has it.
+director's kernel has it. The command sends a marker from each owner's kernel to
+the others, and compares each kernel's connection counters with the cluster's.
 
   EPOCH        a counter that increases with each takeover
   UNSENT       connections that the owner has not yet sent to the others
-  IN SYNC ON   directors whose tables matched a few seconds ago
+  IN SYNC ON   directors that the marker has reached, and that lack nothing
   CONNECTIONS  in a director's row: synced connections known to that director
 
 The row "all others" covers firewall marks and addresses that belong to no
 vrrp_instance. Abandoned connections are counted until they time out.
 
-To check the kernels themselves, run "clusterctl sync verify".`,
+To compare the kernels connection by connection, run "clusterctl sync verify".`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()
-			s, err := cl.Sync(ctx)
+			s, err := cl.MeasureSync(ctx)
 			if err != nil {
 				return err
 			}
@@ -78,10 +79,24 @@ func showSync(w io.Writer, s *api.Sync) {
 	}
 	_ = tw.Flush()
 	for _, n := range s.Nodes {
+		if n.Missing() > 0 {
+			for _, p := range n.Audit.Lacking {
+				console.Say(w, "%s lacks connections of %v\n", n.Node, p)
+			}
+		}
 		for _, why := range slices.Sorted(maps.Keys(n.Dropped)) {
 			console.Say(w, "%s could not sync %s: %s\n", n.Node,
 				api.Plural(int(n.Dropped[why]), "connection"), console.Clean(why))
 		}
+	}
+	excluded := 0
+	for _, n := range s.Nodes {
+		if n.Audit != nil {
+			excluded = max(excluded, n.Audit.Excluded)
+		}
+	}
+	if excluded > 0 {
+		console.Say(w, "Not synced because of \"flows off\": %s\n", api.Plural(excluded, "service"))
 	}
 	sourcenat.List(s.SourceNAT).Show(w)
 	showUnreachable(w, s.Silent)
@@ -103,6 +118,12 @@ func kernelState(n api.SyncNode) string {
 		return "not syncing: " + n.Node + " has just started or cannot reach the other directors"
 	case !n.Caught:
 		return "initial sync"
+	case n.Stalled && n.AtRisk > 0:
+		return fmt.Sprintf("has stopped reporting: at least %s not synced", api.Plural(n.AtRisk, "connection"))
+	case n.Stalled:
+		return "has stopped reporting new connections"
+	case n.Missing() > 0:
+		return fmt.Sprintf("lacks %s; repairing", api.Plural(n.Missing(), "connection"))
 	case n.Scan != nil:
 		return fmt.Sprintf("looking for unsynced connections: %d read, %d found", n.Scan.Read, n.Scan.Missing)
 	case n.Again:
@@ -111,6 +132,8 @@ func kernelState(n api.SyncNode) string {
 		return "1 change behind"
 	case n.Lacks > 0:
 		return fmt.Sprintf("%d changes behind", n.Lacks)
+	case n.Unconfirmed:
+		return "not confirmed: the marker did not arrive in time"
 	}
 	return "in sync"
 }

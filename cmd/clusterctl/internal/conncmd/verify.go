@@ -22,6 +22,8 @@ import (
 type comparison struct {
 	Clients string        `json:"clients,omitempty"` // the clients that were compared, if there are too many
 	Servers []serverConns `json:"servers"`
+	// Counters replaces Servers if the tables are too large to list.
+	Counters []kernelCount `json:"counters,omitempty"`
 	// Over counts each director's stale entries: connections that no director serves.
 	Over      map[string]int    `json:"over,omitempty"`
 	Silent    map[string]string `json:"silent,omitempty"` // directors that did not answer, with the reason
@@ -120,7 +122,7 @@ func (k kernels) compare(odd map[mismatch]bool) comparison {
 
 // verifyAll compares the kernels until they agree, for at most wait.
 func verifyAll(ctx context.Context, cl *api.Client, names []string, wait time.Duration) (comparison, error) {
-	q := ipvs.ConnQuery{State: "ESTABLISHED", Most: api.MaxConns}
+	q := ipvs.ConnQuery{State: "ESTABLISHED", Most: api.MaxConns, Synced: true}
 	var k kernels
 	var odd map[mismatch]bool
 	for end := time.Now().Add(wait); ; {
@@ -163,8 +165,7 @@ func readKernels(ctx context.Context, cl *api.Client, names []string,
 		}
 		for _, n := range got.Nodes {
 			if n.Cut {
-				return k, false,
-					api.Errorf(api.CodeTimeout, "%s timed out reading its large connection table", n.Node)
+				return k, false, errTooLarge
 			}
 		}
 		cut = cut || got.Total > len(got.Conns)
@@ -208,12 +209,17 @@ func narrower(e ipvs.Endpoint, client netip.AddrPort) ipvs.Endpoint {
 
 // complete reports whether no connection is missing.
 func (x comparison) complete() bool {
-	return !slices.ContainsFunc(x.Servers, func(s serverConns) bool { return len(s.Missing) > 0 })
+	return !slices.ContainsFunc(x.Servers, func(s serverConns) bool { return len(s.Missing) > 0 }) &&
+		!slices.ContainsFunc(x.Counters, func(k kernelCount) bool { return !k.InSync })
 }
 
 func showComparison(w io.Writer, x comparison) {
 	tw := console.Table(w)
-	console.Say(tw, "VIRTUAL\tSERVER\tTHROUGH\tCONNECTIONS\tSYNCED TO\n")
+	if len(x.Counters) > 0 {
+		showCounters(tw, x.Counters)
+	} else {
+		console.Say(tw, "VIRTUAL\tSERVER\tTHROUGH\tCONNECTIONS\tSYNCED TO\n")
+	}
 	for _, s := range x.Servers {
 		on := "all"
 		if len(s.Missing) > 0 {

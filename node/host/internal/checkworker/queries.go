@@ -61,7 +61,11 @@ func (w *worker) answer(q inquiry) {
 		for _, a := range w.loop.Current().Cluster.ActiveVIPs() {
 			elsewhere[a] = q.Conns.SkipActive
 		}
-		go w.answerConns(q, elsewhere)
+		excluded := func(ipvs.Conn) bool { return false }
+		if q.Conns.Synced && w.sync != nil {
+			excluded = w.sync.Excludes()
+		}
+		go w.answerConns(q, func(c ipvs.Conn) bool { return elsewhere[c.Virtual.Addr()] || excluded(c) })
 	}
 	if q.Examine || q.Evidence > 0 {
 		go w.answerHost(q, w.loop.Current())
@@ -126,7 +130,7 @@ func (w *worker) answerTraffic(q inquiry, r ipvstable.Reading, err error) {
 
 // answerConns scans the kernel's connection table, which may have millions of entries, for one query
 // at a time.
-func (w *worker) answerConns(q inquiry, elsewhere addrSet) {
+func (w *worker) answerConns(q inquiry, skip func(ipvs.Conn) bool) {
 	w.conns.Lock()
 	defer w.conns.Unlock()
 	ctx, cancel := context.WithTimeout(w.loop.Context(), connsLimit)
@@ -134,7 +138,7 @@ func (w *worker) answerConns(q inquiry, elsewhere addrSet) {
 	n := ipvs.ConnCounter{ConnQuery: q.Conns.ConnQuery}
 	err := netns.Do(w.cfg.IPVSNamespace, func() error {
 		return kernel.Conns(ctx, func(c ipvs.Conn) {
-			if !elsewhere[c.Virtual.Addr()] {
+			if !skip(c) {
 				n.Add(c)
 			}
 		})

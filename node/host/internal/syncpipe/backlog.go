@@ -75,6 +75,8 @@ func (h *backlog) trim(now time.Duration) {
 	}
 }
 
+func (h *backlog) unsent() bool { return h.sent < len(h.list) }
+
 // next returns the batch to send now, or nil.
 func (h *backlog) next() *batch {
 	if h.sent == len(h.list) || h.ahead > 0 && h.ahead+len(h.list[h.sent].conns.Entries) > maxInFlight {

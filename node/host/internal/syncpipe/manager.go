@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -86,13 +87,17 @@ func (f *Manager) open() (kernelConns, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &syncConns{table: b, in: f.in}
+	counters, err := f.cfg.OpenIPVS(f.cfg.Log)
+	if err != nil {
+		return nil, errors.Join(err, b.Close())
+	}
+	k := &syncConns{table: b, counters: counters, in: f.in}
 	err = f.in(func() error {
 		k.Sync, err = kernel.OpenSync()
 		return err
 	})
 	if err != nil {
-		return nil, errors.Join(err, b.Close())
+		return nil, errors.Join(err, b.Close(), counters.Close())
 	}
 	var unguarded node.Condition
 	if k.Unguarded != nil {
@@ -103,6 +108,20 @@ func (f *Manager) open() (kernelConns, error) {
 	}
 	f.cfg.SetCondition("firewall rules for the IPVS sync daemons", unguarded)
 	return k, nil
+}
+
+// Excludes returns a function that reports whether a connection's service has "flows off". The function may
+// be called outside the event loop.
+func (f *Manager) Excludes() func(ipvs.Conn) bool {
+	known := f.want.Known
+	return func(c ipvs.Conn) bool {
+		e, ok := kernel.EntryOf(c)
+		if !ok || known == nil {
+			return false
+		}
+		_, off := known.Place(e)
+		return off
+	}
 }
 
 // Receive handles a message from the cluster worker.
@@ -117,6 +136,28 @@ type syncConns struct {
 	*kernel.Sync
 	table ipvs.Backend
 	in    func(func() error) error
+
+	reading  sync.Mutex
+	counters ipvs.Backend // nil after Close
+}
+
+// Counters reads services with their counters.
+func (k *syncConns) Counters(services []ipvs.Key) (ipvs.Table, error) {
+	k.reading.Lock()
+	defer k.reading.Unlock()
+	if k.counters == nil || len(services) == 0 {
+		return nil, nil
+	}
+	return k.counters.Entries(services)
+}
+
+// Close ends all reading and injecting.
+func (k *syncConns) Close() error {
+	err := k.Sync.Close()
+	k.reading.Lock()
+	defer k.reading.Unlock()
+	err, k.counters = errors.Join(err, k.counters.Close()), nil
+	return err
 }
 
 // Dump lists the kernel's existing connections.
@@ -166,7 +207,10 @@ func (f *Manager) daemonsUpdated(r syncdaemon.Result) {
 		return
 	}
 	if err == nil && !f.runs {
-		f.kept = r.Started == 0
+		f.kept = r.Started < len(r.Want) // an upgrade may restart the master daemon with other settings
+	}
+	if r.Started > 0 && f.pipe != nil { // another program has stopped it
+		f.pipe.lostReports()
 	}
 	var held node.Condition
 	if errors.Is(err, unix.EADDRINUSE) {

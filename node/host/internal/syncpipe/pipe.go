@@ -13,6 +13,7 @@ import (
 	"quorate/cluster/flows"
 	"quorate/internal/nowait"
 	"quorate/internal/pulse"
+	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 	"quorate/node"
 	"quorate/node/host/clock"
@@ -22,8 +23,9 @@ import (
 const (
 	maxInjects = 4096     // more than a healthy cluster worker has in flight
 	readSize   = 32 << 10 // bytes of entries per message, before base64
-	// batchDelay batches entries, so that a busy kernel does not wake this process for each one.
-	batchDelay = 2 * time.Millisecond
+	// batchDelay follows a read of more than busyRead entries. The relay sends so many without waiting.
+	batchDelay = 40 * time.Millisecond
+	busyRead   = 64
 	// leftLimit bounds the search for half-open connections when their VIP leaves. With flows.LastWords
 	// it stays below the second for which the next owner waits.
 	leftLimit  = 600 * time.Millisecond
@@ -41,6 +43,7 @@ type kernelConns interface {
 	Inject(ctx context.Context, entries []byte, count int) error
 	Dump(ctx context.Context, take func(entries []byte, count int)) error
 	Kick(ctx context.Context) error
+	Counters(services []ipvs.Key) (ipvs.Table, error)
 	Mark() (uint32, error)
 	Marked() uint32
 	Lost() (unread, garbled uint64)
@@ -61,22 +64,26 @@ type pipe struct {
 	work   chan struct{} // there is something to inject
 	asked  chan struct{} // there is something to scan
 	came   chan struct{} // there are arrivals
+	second chan struct{} // datagrams wants its tick
+	counts chan countRequest
 
-	mu       sync.Mutex
-	outbox   []supervisor.Flows // sent before any entries
-	searches int                // running searches for half-open connections, which delay outbox
-	heard    backlog
-	progress flows.Progress
-	injects  []flows.Inject
-	renewed  []flows.Inject // see renew
-	readers  int            // counts cluster worker restarts; replies to an earlier one are dropped
-	greeted  int            // the last reader that was sent its greeting, which is never delayed
-	dropped  map[string]uint64
-	counted  bool         // dropped has changed
-	gap      bool         // by reports of the kernel
-	scan     uint64       // the ID of the wanted scan; 0: none
-	probes   []probe      // the oldest first
-	arrivals []netip.Addr // see suppressResets
+	mu        sync.Mutex
+	outbox    []supervisor.Flows // sent before any entries
+	searches  int                // running searches for half-open connections, which delay outbox
+	heard     backlog
+	progress  flows.Progress
+	injects   []flows.Inject
+	renewed   []flows.Inject // see renew
+	readers   int            // counts cluster worker restarts; replies to an earlier one are dropped
+	greeted   int            // the last reader that was sent its greeting, which is never delayed
+	dropped   map[string]uint64
+	counted   bool         // dropped has changed
+	gap       bool         // by reports of the kernel
+	scan      uint64       // the ID of the wanted scan; 0: none
+	count     *flows.Count // follows injects
+	datagrams datagrams
+	probes    []probe      // the oldest first
+	arrivals  []netip.Addr // see suppressResets
 }
 
 // Reasons for dropping entries.
@@ -92,7 +99,7 @@ const (
 func newPipe(conn *supervisor.Conn, c kernelConns) *pipe {
 	return &pipe{conn: conn, conns: c, wake: make(chan struct{}, 1), work: make(chan struct{}, 1),
 		asked: make(chan struct{}, 1), came: make(chan struct{}, 1), ended: make(chan struct{}),
-		dropped: map[string]uint64{}}
+		second: make(chan struct{}, 1), counts: make(chan countRequest, 1), dropped: map[string]uint64{}}
 }
 
 // run starts the pipe. It calls broke if the pipe fails.
@@ -101,7 +108,7 @@ func (p *pipe) run(bg context.Context, broke func(*pipe, error)) {
 	p.end = cancel
 	var wg sync.WaitGroup
 	for _, f := range []func(context.Context) error{p.read, p.inject, p.write, p.scans,
-		p.suppressResets, p.conns.Kick} {
+		p.suppressResets, p.readCounters, p.conns.Kick} {
 		wg.Go(func() {
 			if err := f(ctx); ctx.Err() == nil {
 				cancel()
@@ -150,7 +157,7 @@ func (p *pipe) restart(greeting []supervisor.Flows) {
 	defer p.mu.Unlock()
 	p.readers++
 	p.outbox, p.injects, p.counted = greeting, nil, len(p.dropped) > 0
-	p.scan, p.probes = 0, nil
+	p.scan, p.probes, p.count = 0, nil, nil
 	p.heard.rewind()
 	nowait.Signal(p.wake)
 }
@@ -202,10 +209,16 @@ func (p *pipe) receive(f supervisor.Flows) {
 	if f.Probe != nil {
 		p.sendMarker(f.Probe.ID)
 	}
-	p.heard.took(f.Took)
+	if f.Count != nil {
+		p.count = f.Count
+	}
+	if p.heard.took(f.Took); p.heard.unsent() {
+		nowait.Signal(p.wake)
+	}
 	p.mu.Unlock()
-	nowait.Signal(p.work)
-	nowait.Signal(p.wake)
+	if f.Inject != nil || f.Count != nil {
+		nowait.Signal(p.work)
+	}
 }
 
 // housekeep is called every second.
@@ -215,6 +228,9 @@ func (p *pipe) housekeep() {
 	now := clock.Instant()
 	p.heard.trim(now)
 	p.progress.Tick(now)
+	if len(p.datagrams.services) > 0 {
+		nowait.Signal(p.second)
+	}
 	p.countLost()
 }
 
@@ -231,6 +247,14 @@ func (p *pipe) countLost() {
 		p.counted, p.gap = false, false
 		nowait.Signal(p.wake)
 	}
+}
+
+// lostReports tells the relay that the kernel has not reported for a while.
+func (p *pipe) lostReports() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.outbox = append(p.outbox, supervisor.Flows{Gap: true})
+	nowait.Signal(p.wake)
 }
 
 func (p *pipe) drop(why string, n int) {
@@ -251,42 +275,68 @@ func (p *pipe) read(ctx context.Context) error {
 		}
 		p.forward(b, count, false)
 		p.forwardMarker(p.conns.Marked())
-		pulse.Sleep(ctx, batchDelay)
+		if count > busyRead && len(b) < readSize/2 {
+			pulse.Sleep(ctx, batchDelay)
+		}
 	}
 }
 
-// forward queues kernel entries for the cluster worker, except those of unknown services.
+// forward queues kernel entries for the cluster worker, except those that no other director needs.
 func (p *pipe) forward(b []byte, count int, scanned bool) {
-	h := flows.Heard{Scanned: scanned}
+	h := flows.Heard{Scanned: scanned, Entries: make([]byte, 0, len(b))}
 	var renewed flows.Inject
 	foreign := 0
-	known, m := p.known.Load(), connsync.Entries(b, count)
+	known, m, now := p.known.Load(), connsync.Entries(b, count), clock.Instant()
+	services := placer{known: known}
+	p.mu.Lock()
 	for e := m.Next(); e != nil; e = m.Next() {
-		given := e.IsTemplate() && e.Flags()&connsync.Synced != 0
+		given := e.Flags()&connsync.Synced != 0
 		e, ok := e.Clean()
 		if !ok {
 			continue
 		}
-		if !known.Complete(e) {
+		service, off := services.place(e)
+		switch datagram := e.Protocol() == byte(ipvs.UDP) && !e.IsTemplate() && !given; {
+		case service == nil:
 			foreign++
 			continue
-		}
-		if given && known.Renew(e) {
+		case off:
+			continue
+		case datagram && scanned && p.datagrams.skips(*service):
+			continue
+		case datagram && !scanned && !p.datagrams.admit(now, *service, e):
+			continue
+		case given && e.IsTemplate() && known.Renew(e):
 			renewed.Entries = connsync.AppendEntry(renewed.Entries, e)
 			renewed.Count++
 		}
 		h.Entries = connsync.AppendEntry(h.Entries, e)
 		h.Count++
 	}
+	if h.Count > 0 {
+		if len(h.Entries) < len(b)/2 { // the backlog keeps it for seconds
+			h.Entries = slices.Clone(h.Entries)
+		}
+		p.queue(h)
+	}
+	p.mu.Unlock()
 	if !scanned { // a scan meets the same entries again
 		p.drop(dropForeign, foreign)
 	}
-	if h.Count > 0 {
-		p.mu.Lock()
-		p.queue(h)
-		p.mu.Unlock()
-		p.renew(renewed)
+	p.renew(renewed)
+}
+
+// split divides entries into messages for the relay.
+func split(b []byte, count int) (list []flows.Heard) {
+	m := connsync.Entries(b, count)
+	for e := m.Next(); e != nil; e = m.Next() {
+		if len(list) == 0 || len(list[len(list)-1].Entries)+len(e) > readSize {
+			list = append(list, flows.Heard{})
+		}
+		h := &list[len(list)-1]
+		h.Entries, h.Count = connsync.AppendEntry(h.Entries, e), h.Count+1
 	}
+	return list
 }
 
 // queue appends to the messages for the relay, which stay in order. mu is held.
@@ -368,20 +418,25 @@ func (p *pipe) inject(ctx context.Context) error {
 		case <-p.work:
 		}
 		p.mu.Lock()
-		injects, renewed, reader := p.injects, p.renewed, p.readers
-		p.injects, p.renewed = nil, nil
+		injects, renewed, request, reader := p.injects, p.renewed, p.count, p.readers
+		p.injects, p.renewed, p.count = nil, nil, nil
 		p.mu.Unlock()
-		if len(injects)+len(renewed) == 0 {
-			continue
+		if len(injects)+len(renewed) > 0 {
+			var count int
+			b, count = p.allowed(b[:0], append(renewed, injects...))
+			if err := p.conns.Inject(ctx, b, count); err != nil {
+				return err
+			}
+			p.noteProgress(injects)
 		}
-		var count int
-		b, count = p.allowed(b[:0], append(renewed, injects...))
-		if err := p.conns.Inject(ctx, b, count); err != nil {
-			return err
-		}
-		p.noteProgress(injects)
 		if len(injects) > 0 && !p.isNew(reader) {
 			p.send(supervisor.Flows{Injected: &flows.Injected{Seq: injects[len(injects)-1].Seq}})
+		}
+		if request != nil {
+			select {
+			case p.counts <- countRequest{*request, reader}:
+			default: // the kernel has not answered an earlier one
+			}
 		}
 	}
 }
@@ -400,13 +455,20 @@ func (p *pipe) noteProgress(done []flows.Inject) {
 // worker may send clients to a host that the configuration does not name.
 func (p *pipe) allowed(b []byte, injects []flows.Inject) (all []byte, count int) {
 	refused := 0
-	known := p.known.Load()
+	services := placer{known: p.known.Load()}
 	for _, o := range injects {
 		m := connsync.Entries(o.Entries, o.Count)
 		for e := m.Next(); e != nil; e = m.Next() {
-			if e, ok := e.Clean(); !ok || !known.Bind(e) {
+			e, ok := e.Clean()
+			if !ok {
 				refused++
-			} else {
+				continue
+			}
+			switch service, off := services.place(e); {
+			case off:
+			case service == nil || e.IsTemplate() && !services.known.Bind(e):
+				refused++
+			default:
 				p.shorten(e)
 				b = connsync.AppendEntry(b, e)
 				count++

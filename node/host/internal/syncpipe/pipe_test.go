@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"quorate/cluster/flows"
+	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/workertest"
@@ -50,6 +51,8 @@ func (f *fakeConns) Dump(_ context.Context, take func([]byte, int)) error {
 	take(f.has, len(f.has)/connsync.Size4)
 	return nil
 }
+
+func (f *fakeConns) Counters([]ipvs.Key) (ipvs.Table, error) { return nil, nil }
 
 func (f *fakeConns) Mark() (uint32, error) { return f.marks.Add(1), nil }
 

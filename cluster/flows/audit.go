@@ -1,0 +1,332 @@
+package flows
+
+import (
+	"encoding/binary"
+	"math/bits"
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/ipvs/connsync"
+)
+
+// audit compares the kernel's connection counters with the table, one page of real servers at a time. An
+// owner whose kernel has more than the table scans it. A backup whose kernel has fewer injects the table
+// again. The counters cover established TCP and SCTP connections and persistence templates.
+type audit struct {
+	id      uint64 // of the last Count
+	waiting bool   // for its answer
+	next    time.Duration
+	from    int    // the next page
+	edits   uint64 // of the table, at the Count
+	settled bool   // the kernel had the whole table then
+	hurry   bool   // a Flush waits for the end of this round
+
+	page    map[connsync.Pool]*census // nil unless the table is being counted
+	counted Counted
+	place   Place
+
+	pools            map[connsync.Pool]*poolAudit
+	round            uint64 // completed ones
+	repairAt, repair time.Duration
+}
+
+// AuditState is the result of comparing a kernel's counters with the table.
+type AuditState struct {
+	Rounds uint64 `json:"rounds"` // completed comparisons of all real servers
+	// Servers is how many real servers there are, counted once per VIP. Compared are those of the current round.
+	Servers  int `json:"servers"`
+	Compared int `json:"compared,omitempty"`
+	// Kernel is the kernel's count of established connections and templates.
+	Kernel int `json:"kernel"`
+	// Missing counts the other directors' entries that the kernel lacks. Lasting are those that it still
+	// lacked after a repair.
+	Missing int `json:"missing,omitempty"`
+	Lasting int `json:"lasting,omitempty"`
+	// Lacking lists the first pools with missing entries.
+	Lacking []connsync.Pool `json:"lacking,omitempty"`
+	// Excluded counts the services with "flows off".
+	Excluded int `json:"excluded,omitempty"`
+}
+
+// maxLacking bounds AuditState.Lacking.
+const maxLacking = 16
+
+// Lacks reports whether the kernel may lack entries of a VIP. The zero address stands for firewall marks.
+func (s AuditState) Lacks(vip netip.Addr) bool {
+	return len(s.Lacking) == maxLacking || slices.ContainsFunc(s.Lacking, func(p connsync.Pool) bool { return p.VIP == vip })
+}
+
+// poolAudit is what earlier rounds found for a Pool.
+type poolAudit struct {
+	round   uint64
+	kernel  int
+	missing int
+	repairs int // since it was last complete
+
+	explained    int           // a surplus that a scan has already looked into
+	surplusSince time.Duration // 0: there is no other
+	last         uint64        // connsync.PoolCount.Opened
+	older, newer sample        // of Opened, at least halfOpenFor apart
+}
+
+type sample struct {
+	at     time.Duration
+	opened uint64
+}
+
+// census counts the rows of a Pool. Index 0 is for connections, and 1 for templates.
+type census struct {
+	*connsync.PoolCount
+	all, copies [2]int
+	// own has the copies that this kernel may have reported itself, by the bit length of their remaining time.
+	own [2][33]int32
+}
+
+const (
+	auditEvery = 10 * time.Second
+	// auditPerRow lengthens the pause after a page, so that counting a large table uses about 1 % of a CPU.
+	auditPerRow = 20 * time.Microsecond
+	pagePause   = 200 * time.Millisecond
+	// countPatience is after how long a Count is repeated. An older checker worker never answers.
+	countPatience = 30 * time.Second
+	// expiresSoon is how many seconds a row must have left to be expected in a kernel.
+	expiresSoon = 10
+	// halfOpenFor is longer than the kernel keeps a half-open connection, which it counts but never reports.
+	halfOpenFor = 70 * time.Second
+	// cheapScan is up to how many entries a scan takes so little time that a suspicion is reason enough.
+	cheapScan = 20_000
+	// surplusFor is longer than a report is on its way, and than PoolCount.Opened lags.
+	surplusFor    = 5 * time.Second
+	maxRepairRest = 10 * time.Minute
+)
+
+// Audit returns the latest result.
+func (r *Relay) Audit() AuditState {
+	a := &r.audit
+	s := AuditState{Rounds: a.round, Servers: a.counted.Of, Compared: a.from, Excluded: a.counted.Excluded}
+	for pool, p := range a.pools {
+		if s.Kernel += p.kernel; p.missing > 0 {
+			s.Lacking = append(s.Lacking, pool)
+		}
+		if s.Missing += p.missing; p.repairs > 1 {
+			s.Lasting += p.missing
+		}
+	}
+	slices.SortFunc(s.Lacking, connsync.Pool.Compare)
+	s.Lacking = s.Lacking[:min(len(s.Lacking), maxLacking)]
+	return s
+}
+
+// nextCount returns when the kernel's counters are to be read. The Count must follow all injections.
+func (r *Relay) nextCount() (at time.Duration, ok bool) {
+	s := &r.sink
+	return r.audit.next, r.audit.page == nil && r.joined && s.told && s.began && s.walk == nil && s.done == r.t.rev
+}
+
+// advanceAudit reports whether it has more to do at once.
+func (r *Relay) advanceAudit() (more bool) {
+	a, s := &r.audit, &r.sink
+	if at, ok := r.nextCount(); ok && r.now >= at {
+		a.id++
+		a.waiting, a.next, a.edits = true, r.now+countPatience, r.t.edits
+		a.settled = s.next == nil && len(s.reroutes.list) == 0
+		r.actions = append(r.actions, Count{ID: a.id, From: a.from})
+	}
+	if a.page == nil {
+		return false
+	}
+	if r.t.Walk(&a.place, maxLooked, r.countRow); !a.place.Done() {
+		return true
+	}
+	r.judgePage()
+	return false
+}
+
+// hasten starts a round now, unless one is under way.
+func (a *audit) hasten(now time.Duration) {
+	if a.hurry = true; !a.waiting && a.page == nil {
+		a.next = now
+	}
+}
+
+// abandon drops the current page, because the table or the checker worker is new.
+func (a *audit) abandon(now time.Duration) { a.waiting, a.page, a.next = false, nil, now+time.Second }
+
+func (a *audit) take(c Counted) {
+	if !a.waiting || c.ID != a.id {
+		return
+	}
+	a.waiting, a.counted, a.place, a.page = false, c, Place{}, make(map[connsync.Pool]*census, len(c.Pools))
+	for k := range c.Pools {
+		a.page[c.Pools[k].Pool] = &census{PoolCount: &c.Pools[k]}
+	}
+}
+
+// isCounted reports whether the kernel counts an entry as an active connection or a template.
+func isCounted(e connsync.Entry) bool {
+	return e.IsTemplate() || e.Protocol() != protocolUDP && !e.Closes()
+}
+
+// countRow adds a row, which has its remaining time as timeout, to the census of its Pool.
+func (r *Relay) countRow(e connsync.Entry) {
+	if !isCounted(e) {
+		return
+	}
+	vip, server, mark, kind := virtual(e), e.Server(), e.Mark(), 0
+	if e.IsTemplate() {
+		kind = 1
+	}
+	if e.Protocol() == 0 {
+		mark = binary.BigEndian.Uint32(e.Virtual().Addr().AsSlice())
+	}
+	var c *census
+	if mark != 0 {
+		c = r.audit.page[connsync.Pool{Mark: mark, Server: server.Addr()}]
+	}
+	sure := c != nil || mark == 0 // otherwise the mark's service may be on another page
+	if c == nil {
+		if c = r.audit.page[connsync.Pool{VIP: vip, Server: server.Addr()}]; c == nil {
+			return
+		}
+	}
+	c.all[kind]++
+	if !sure || e.Opens() || e.Timeout() <= expiresSoon || !c.Counts(server.Port()) {
+		return
+	}
+	switch a := r.find(vip); {
+	case a == nil || a.served && !a.here && a.released:
+		c.own[kind][bits.Len32(e.Timeout())]++
+	case !a.here && a.released:
+		c.copies[kind]++
+	}
+}
+
+// expected is how many copies the kernel must have. Its own entries lack the table's margin of up to a
+// quarter, so only the rows with the most time left count among those.
+func (c *census) expected(kind int) int {
+	own := c.own[kind][:]
+	for len(own) > 6 && own[len(own)-1] == 0 {
+		own = own[:len(own)-1]
+	}
+	if len(own) == 6 { // under 32 s
+		return c.copies[kind]
+	}
+	return c.copies[kind] + int(own[len(own)-1]+own[len(own)-2])
+}
+
+// judgePage compares the census with the counters, and schedules the next page.
+func (r *Relay) judgePage() {
+	a := &r.audit
+	if a.pools == nil {
+		a.pools = map[connsync.Pool]*poolAudit{}
+	}
+	slack := int(r.t.edits - a.edits) // rows that changed after the counters were read
+	entries, repaired := r.t.Len(), false
+	// A scan, or an older release, may take a connection for one of a firewall mark with the same real server.
+	// The kernel then has it, but counts it there.
+	marked := map[netip.Addr][2]int{}
+	for _, c := range a.counted.Pools {
+		all := a.page[c.Pool].all
+		if entries += c.Inactive + max(0, c.Active-all[0]); c.Mark != 0 {
+			n := marked[c.Server]
+			marked[c.Server] = [2]int{n[0] + max(0, c.Active-all[0]), n[1] + max(0, c.Templates-all[1])}
+		}
+	}
+	for _, counted := range a.counted.Pools {
+		c, p := a.page[counted.Pool], a.pools[counted.Pool]
+		if p == nil {
+			p = &poolAudit{last: c.Opened, newer: sample{r.now, c.Opened}}
+			a.pools[c.Pool] = p
+		}
+		p.round, p.kernel = a.round, c.Active+c.Templates
+		r.judgeSurplus(c, p, slack+r.all.total(), entries <= cheapScan)
+		repaired = a.settled && r.judgeCopies(c, p, slack, marked[c.Server]) || repaired
+	}
+	pause := pagePause
+	if !a.hurry {
+		pause += time.Duration(r.t.Len()) * auditPerRow
+	}
+	switch {
+	case repaired: // the same page again, after the walk
+		a.repair = min(2*a.repair+time.Second, maxRepairRest)
+		a.repairAt, pause = r.now+a.repair, pagePause
+	case a.counted.Next > 0:
+		a.from = a.counted.Next
+	default:
+		r.endRound()
+		pause = auditEvery + time.Duration(r.t.Len())*auditPerRow
+	}
+	a.page, a.counted.Pools, a.next = nil, nil, r.now+pause
+}
+
+func (r *Relay) endRound() {
+	a, complete := &r.audit, true
+	for pool, p := range a.pools {
+		if p.round != a.round { // it has left the configuration
+			delete(a.pools, pool)
+		} else if p.missing > 0 {
+			complete = false
+		}
+	}
+	if complete && r.now > a.repairAt {
+		a.repair /= 2
+	}
+	a.round, a.from, a.hurry = a.round+1, 0, false
+}
+
+// judgeCopies reports whether it has started a repair.
+func (r *Relay) judgeCopies(c *census, p *poolAudit, slack int, elsewhere [2]int) (repairs bool) {
+	templates := max(0, c.expected(1)-c.Templates-slack-elsewhere[1])
+	if p.missing = max(0, c.expected(0)-c.Active-slack-elsewhere[0]) + templates; c.Partial || p.missing == 0 {
+		p.missing, p.repairs = 0, 0
+		return false
+	}
+	if r.now < r.audit.repairAt {
+		return false
+	}
+	if c.VIP.IsValid() {
+		r.sink.again(true, c.VIP)
+	} else {
+		r.sink.again(true)
+	}
+	// An injection does not move an existing template to another server.
+	if p.repairs++; p.repairs > 1 && templates > 0 && r.sink.next != nil {
+		r.sink.next.reroute(c.Server)
+	}
+	return true
+}
+
+// judgeSurplus asks for a scan if the kernel has more than the table, and recently opened connections do not
+// explain that. A SYN flood must not cause one scan after the other.
+func (r *Relay) judgeSurplus(c *census, p *poolAudit, slack int, cheap bool) {
+	if r.now-p.newer.at >= halfOpenFor {
+		p.older, p.newer = p.newer, sample{r.now, c.Opened}
+	}
+	since, known := p.older.opened, p.older.at != 0
+	if cheap {
+		since, known = p.last, true
+	}
+	quiet := cheap && slack == 0 && c.Opened == p.last // so the surplus is hardly on its way
+	p.last = c.Opened
+	if !known || c.Opened < since {
+		return
+	}
+	surplus := max(0, c.Active-c.all[0]-slack-int(c.Opened-since)) + max(0, c.Templates-c.all[1]-slack)
+	p.explained = min(p.explained, surplus)
+	a := r.find(c.VIP)
+	serves := a != nil && a.here || a == nil && (c.Mark == 0 || r.Serves() || r.active.vips != nil)
+	switch {
+	case surplus <= p.explained+p.explained/4 || !serves || r.t.Len() >= r.t.most:
+		p.surplusSince = 0
+	case p.surplusSince == 0 && !quiet:
+		p.surplusSince = r.now
+	case r.scan.running || r.now < r.scan.next: // a Flush would wait for the scan
+	case quiet || r.now-p.surplusSince >= surplusFor:
+		if p.explained, p.surplusSince = surplus, 0; a != nil {
+			a.unread = true
+		} else {
+			r.rescan()
+		}
+	}
+}
