@@ -45,7 +45,8 @@ var quietTests = []string{"TestThreeDirectors", "TestFastTakeover", "TestStandal
 var seconds = map[string]time.Duration{
 	// First, because a guest waits for them.
 	"TestConnectionsSurvive/form": 1000, "TestSyncOverTime/form": 1000, "TestSyncAcrossRestart/form": 1000,
-	"TestSyncBeforePlannedMove/form": 1000, "TestSyncOfExistingTable/form": 1000,
+	"TestSyncBeforePlannedMove/form": 1000, "TestSyncOfExistingTable/form": 1000, "TestSyncOfTrio/form": 1000,
+	"TestSyncIsMeasured/form": 1000, "TestSyncIsSelective/form": 1000, "TestSyncInMixedPair/form": 1000,
 
 	"TestPushesSurviveKills": 150, "TestLossAndLoad": 100, "TestOneMessageForAll": 95, "TestVerdict": 90,
 	"TestPushesHurtNobody": 80, "TestBadPushes": 80, "TestDamagedStateFile": 70, "TestCutOffOwner": 70,
@@ -56,7 +57,8 @@ var seconds = map[string]time.Duration{
 	"TestManual/docs-examples-postgres.md": 40, "TestDroppedDirectorReturns": 45, "TestVIPProbe": 45,
 	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
-	"TestSyncOverTime": 140, "TestFromOneHostToThree": 90, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
+	"TestSyncOverTime": 140, "TestSyncOfTrio": 110, "TestSyncIsMeasured": 90, "TestSyncOfExistingTable": 70,
+	"TestFromOneHostToThree": 90, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
 	"TestECMPConnections/sequence-frr": 100, "TestECMPHealth/cuts-bird": 80, "TestECMPShares/2-bird": 60,
 	"TestECMPWithoutSync/control-bird": 60, "TestECMPOwnerWithNAT/power-frr": 40,
 	"TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,

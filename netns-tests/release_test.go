@@ -51,6 +51,9 @@ func buildReleases(dir string) {
 	if selected("TestUpgradeFromRelease") {
 		commits = append(commits, rollingFrom...)
 	}
+	if selected("TestSyncInMixedPair") {
+		commits = append(commits, thirdRelease)
+	}
 	slices.Sort(commits)
 	for _, commit := range slices.Compact(commits) {
 		if err := lab.BuildRelease(commit, filepath.Join(dir, commit)); err != nil {

@@ -2,16 +2,17 @@ package netnstests
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"quorate/internal/lab"
 	"quorate/internal/testenv"
@@ -20,10 +21,12 @@ import (
 // syncTimeout is every timeout of testdata/synctime.conf.
 const syncTimeout = 45 * time.Second
 
-// syncSite is a pair of directors that runs testdata/synctime.conf.
+// syncSite is a cluster that runs testdata/synctime.conf.
 type syncSite struct {
 	*farm
-	sources []netip.Addr // of the client
+	directors []string
+	conf      string
+	sources   []netip.Addr // of the client
 	// run starts a director. With keepalived, losses are logged instead of failing the test.
 	run  func(host string)
 	peer bool
@@ -35,16 +38,20 @@ type connSet struct {
 	lab.Conns
 }
 
-// inSyncSite runs a story in a guest. With withPeer, a soak repeats it with keepalived and the kernel's sync.
+// inSyncSite runs a story on a pair in a guest. With withPeer, a soak repeats it with keepalived and the kernel's sync.
 func inSyncSite(t *testing.T, withPeer bool, story func(*syncSite)) {
+	inSyncSiteOf(t, pair, withPeer, story)
+}
+
+func inSyncSiteOf(t *testing.T, directors []string, withPeer bool, story func(*syncSite)) {
 	conf := string(readFile(t, "testdata/synctime.conf"))
 	if !withPeer { // these stories are not about time, and may be slow
 		conf = strings.ReplaceAll(conf, " 45", " 1800")
 	}
-	if !inGuest(t, func() []string { return formed(t, conf, pair...) }) {
+	if !inGuest(t, func() []string { return formed(t, conf, directors...) }) {
 		return
 	}
-	s := &syncSite{farm: newFarm(t)}
+	s := &syncSite{farm: newFarm(t), directors: directors, conf: conf}
 	for _, rs := range []string{"rs1", "rs2"} {
 		for _, port := range []uint16{21, 90, 91, 443, 40000} {
 			s.webOn(rs, port)
@@ -61,7 +68,7 @@ func inSyncSite(t *testing.T, withPeer bool, story func(*syncSite)) {
 	s.script("client", "ip -batch "+s.write("sources", script))
 	s.run = s.member
 	s.start()
-	s.shared(0, pair...)
+	s.shared(0, directors...)
 	story(s)
 	if !withPeer || !testenv.Soak() {
 		return
@@ -71,7 +78,7 @@ func inSyncSite(t *testing.T, withPeer bool, story func(*syncSite)) {
 		path, _ := testenv.Find("keepalived")
 		s.world.start(host, path, "-n", "-l", "-f", file, "-i", host)
 	}
-	for _, d := range pair {
+	for _, d := range directors {
 		s.fail(d)
 		s.boot(d)
 	}
@@ -81,11 +88,11 @@ func inSyncSite(t *testing.T, withPeer bool, story func(*syncSite)) {
 
 func (s *syncSite) start() {
 	s.Helper()
-	for _, d := range pair {
+	for _, d := range s.directors {
 		s.mark(d)
 		s.run(d)
 	}
-	s.owned(60*time.Second, "d1", vip, pair...)
+	s.owned(60*time.Second, "d1", vip, s.directors...)
 }
 
 func (s *syncSite) mark(host string) {
@@ -99,10 +106,15 @@ func (s *syncSite) mark(host string) {
 // returns boots d1, and waits until it has preempted.
 func (s *syncSite) returns() {
 	s.Helper()
-	s.boot("d1")
-	s.mark("d1")
-	s.run("d1")
-	s.owned(60*time.Second, "d1", vip, pair...)
+	s.powerOn("d1")
+	s.owned(60*time.Second, "d1", vip, "d1", "d2")
+}
+
+func (s *syncSite) powerOn(host string) {
+	s.Helper()
+	s.boot(host)
+	s.mark(host)
+	s.run(host)
 }
 
 func (s *syncSite) client(port uint16, from []netip.Addr) lab.Client {
@@ -116,13 +128,21 @@ func (s *syncSite) client(port uint16, from []netip.Addr) lab.Client {
 // open opens connections to every service.
 func (s *syncSite) open(prefix string) (sets []connSet) {
 	s.Helper()
-	for _, service := range []struct {
-		name string
-		port uint16
-	}{{"NAT", 80}, {"UDP", 53}, {"persistent", 83}, {"fwmark", 90}, {"fwmark, second port", 443}, {"FTP", 21},
-		{"FTP data", 40000}} {
-		client := s.client(service.port, s.sources[:8])
+	for _, service := range []struct{ name, addr string }{{"NAT", ":80"}, {"UDP", ":53"}, {"persistent", ":83"},
+		{"fwmark", ":90"}, {"fwmark, second port", ":443"}, {"FTP", ":21"}, {"FTP data", ":40000"}, {"TUN", ":84"},
+		{"IPv6", "[fd02::240]:80"}, {"port 0", "192.168.2.241:90"}} {
+		if service.addr[0] == ':' {
+			service.addr = vip.String() + service.addr
+		}
+		to := netip.MustParseAddrPort(service.addr)
+		client := s.client(to.Port(), s.sources[:8])
+		if client.To = to; to.Addr().Is6() {
+			client.From = nil
+		}
 		conns, err := client.OpenMany(s.ctx, 8)
+		for k := 0; k < 2 && err == nil && client.Protocol == lab.UDP; k++ { // one exchange alone need not be synced
+			_, err = conns.Ask()
+		}
 		s.check(err)
 		s.Cleanup(conns.Close)
 		sets = append(sets, connSet{prefix + " " + service.name, conns})
@@ -272,71 +292,80 @@ func TestSyncOfExistingTable(t *testing.T) {
 	inSyncSite(t, false, func(s *syncSite) {
 		s.fail("d2")
 		idle := s.open("idle")
-		flows := testenv.SoakSize(10_000, 200_000)
-		s.floods(flows)
+		conns := testenv.SoakSize(32_000, 200_000)
+		s.handshakes(conns)
 		s.end("d1", "clusterd", syscall.SIGTERM) // so that nothing is queued
 		s.run("d1")
 		s.owned(30*time.Second, "d1", vip, "d1")
-		s.boot("d2")
-		s.mark("d2")
-		s.run("d2")
+		s.powerOn("d2")
 		began := time.Now()
-		s.eventually(testenv.SoakSize(time.Minute, 10*time.Minute), "both are in sync", func() string {
-			time.Sleep(time.Second) // the guest has one CPU
+		s.eventually(testenv.SoakSize(2*time.Minute, 30*time.Minute), "both are in sync", func() string {
+			time.Sleep(3 * time.Second) // the guest has one CPU
 			if r := s.tryCtl("d1", "sync", "status"); strings.Count(r.out, " in sync\n") != 2 {
 				return r.String()
 			}
 			return ""
 		})
-		own, copied := s.datagramFlows("d1"), s.datagramFlows("d2")
-		s.Logf("in sync after %v: the backup's kernel has %d of %d flows", time.Since(began).Round(time.Second),
+		own, _ := s.counters("d1", "-t", 84)
+		copied, _ := s.counters("d2", "-t", 84)
+		s.Logf("in sync after %v: the backup's kernel has %d of %d connections", time.Since(began).Round(time.Second),
 			copied, own)
-		if own < flows || copied != own {
-			s.Errorf("of %d flows, the owner's kernel has %d and the backup's %d", flows, own, copied)
+		if own < conns || copied != own {
+			s.Errorf("of %d connections, the owner's kernel has %d and the backup's %d", conns, own, copied)
 		}
+		s.prints("d1", "sync verify", 0, "comparing the kernels' counters", "in sync")
 		s.fail("d1")
 		s.owned(30*time.Second, "d2", vip, "d2")
 		s.survive("power loss", idle)
 	})
 }
 
-// floods sends one datagram from each of n ports.
-func (s *syncSite) floods(n int) {
+// sendRaw sends packets from clients that do not exist, so that nothing answers the real servers.
+func (s *syncSite) sendRaw(clients int, protocol byte, port uint16, tails ...[]byte) {
 	s.Helper()
-	from := s.sources[8:]
 	s.check(s.lab.Host("client").Do(func() error {
-		for k := range n {
-			c, err := net.ListenUDP("udp4",
-				net.UDPAddrFromAddrPort(netip.AddrPortFrom(from[k%len(from)], uint16(2000+k/len(from)))))
-			if err != nil {
-				return err
-			}
-			_, err = c.WriteToUDPAddrPort([]byte("x"), netip.AddrPortFrom(vip, 53))
-			if err = errors.Join(err, c.Close()); err != nil {
-				return err
+		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = unix.Close(fd) }()
+		for k := range clients {
+			for _, tail := range tails {
+				packet := slices.Concat([]byte{0x45, 0, 0, 0, 0, 0, 0, 0, 64, protocol, 0, 0},
+					[]byte{100, 64 + byte(k>>16), byte(k >> 8), byte(k)}, vip.AsSlice(),
+					[]byte{0x20, 0, byte(port >> 8), byte(port)}, tail)
+				if err := unix.Sendto(fd, packet, 0, &unix.SockaddrInet4{Addr: vip.As4()}); err != nil {
+					return err
+				}
 			}
 			if k%50 == 0 {
-				time.Sleep(10 * time.Millisecond) // lets the lab's switch keep up
+				time.Sleep(10 * time.Millisecond) // lets the directors keep up
 			}
 		}
 		return nil
 	}))
-	s.eventually(10*time.Second, "the owner has the flows", func() string {
-		if got := s.datagramFlows("d1"); got < n {
-			return fmt.Sprint(got, " of ", n)
-		}
-		return ""
-	})
 }
 
-// datagramFlows returns the kernel's count of the UDP service's entries.
-func (s *syncSite) datagramFlows(host string) (n int) {
+// handshakes establishes connections to the tunnel service, as far as a director can tell.
+func (s *syncSite) handshakes(n int) {
 	s.Helper()
-	for line := range strings.Lines(s.said(host, "ipvsadm -Ln -u 192.168.2.240:53")) {
+	s.sendRaw(n, unix.IPPROTO_TCP, 84, tcpSegment(0x02), tcpSegment(0x10)) // SYN, ACK
+}
+
+// tcpSegment is a TCP header after its ports.
+func tcpSegment(flags byte) []byte {
+	return []byte{0, 0, 0, 1, 0, 0, 0, 1, 5 << 4, flags, 0xff, 0xff, 0, 0, 0, 0}
+}
+
+// counters returns the kernel's counts of a service's entries. protocol is an option of ipvsadm.
+func (s *syncSite) counters(host, protocol string, port uint16) (active, inactive int) {
+	s.Helper()
+	for line := range strings.Lines(s.said(host, fmt.Sprintf("ipvsadm -Ln %s %v:%d", protocol, vip, port))) {
 		if f := strings.Fields(line); len(f) == 6 && f[0] == "->" {
-			inactive, _ := strconv.Atoi(f[5]) // 0 for the heading
-			n += inactive
+			a, _ := strconv.Atoi(f[4]) // 0 for the heading
+			i, _ := strconv.Atoi(f[5])
+			active, inactive = active+a, inactive+i
 		}
 	}
-	return n
+	return active, inactive
 }
