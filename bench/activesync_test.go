@@ -21,6 +21,10 @@ type churned struct {
 	Conns, Queued int    // connections offered; the longest queue
 	Table         int    // connections in the table afterwards
 	Dropped       uint64 // since the start
+
+	Established int
+	Displaced   uint64
+	Overloaded  bool // reports were dropped
 }
 
 // churn reports connections to an active-active VIP, and closes each a second later. Without a rate, it
@@ -36,6 +40,9 @@ func (s *sharer) churn(l load) (d done) {
 	const open, finWait = 1, 4
 	first, closed, began := s.said, s.said, time.Now()
 	report := func(from, to int, state byte) {
+		if e.SetTimeout(900); state == finWait {
+			e.SetTimeout(120)
+		}
 		for ; from < to; from += 500 {
 			h := relay.Heard{Count: min(to-from, 500)}
 			for k := range h.Count {
@@ -79,6 +86,10 @@ func (s *sharer) churn(l load) (d done) {
 	}
 	st := s.Status()
 	d.Churned.Conns, d.Churned.Table = s.said-first, st.Conns
+	d.Churned.Displaced, d.Churned.Overloaded = st.Displaced, st.Scan != nil && st.Scan.Repair
+	if l.For == 0 && l.Conns == 0 {
+		d.Churned.Established = s.Established()
+	}
 	for _, n := range st.Dropped {
 		d.Churned.Dropped += n
 	}
@@ -105,7 +116,8 @@ func (s *ownStore) churn(writers int, l load) (all churned, cpu []time.Duration)
 			s.Fatal(d.Err)
 		}
 		c := d.Churned
-		all = churned{all.Conns + c.Conns, max(all.Queued, c.Queued), max(all.Table, c.Table), all.Dropped + c.Dropped}
+		all = churned{Conns: all.Conns + c.Conns, Queued: max(all.Queued, c.Queued), Table: max(all.Table, c.Table),
+			Dropped: all.Dropped + c.Dropped}
 	}
 	return all, cpu
 }

@@ -29,6 +29,11 @@
 //
 //	go test ./bench -run '^$' -bench Flows
 //
+// What sync costs in instructions, beside the kernel's own daemons, and its memory at 100,000 connections a second:
+//
+//	scripts/qemu-test 6.1 ./bench BenchmarkSyncCost
+//	go test ./bench -run '^$' -bench SyncScale -benchtime 1x
+//
 // Connection sync with 2, 4 and 8 directors that are all active:
 //
 //	go test ./bench -run '^$' -bench ActiveSync -benchtime 1x      the cluster workers

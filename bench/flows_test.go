@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
 	"quorate/internal/testenv"
@@ -120,7 +119,7 @@ func (f *balancing) warmUp() {
 }
 
 // newMulticast is keepalived with the kernel's own sync daemon.
-func newMulticast(b *testing.B) *balancing {
+func newMulticast(b *testing.B, conf string) *balancing {
 	b.Helper()
 	lab, err := netns.New(netns.Options{})
 	if err != nil {
@@ -131,7 +130,7 @@ func newMulticast(b *testing.B) *balancing {
 		daemon: daemon{peer.name, func(conf, host string) []string {
 			return slices.DeleteFunc(peer.argv(conf, host), func(a string) bool { return a == "-P" })
 		}}}
-	p.try(os.WriteFile(p.conf, []byte("global_defs {\n    lvs_sync_daemon eth0 V\n}\n"+balancedFile), 0o600))
+	p.try(os.WriteFile(p.conf, []byte("global_defs {\n    lvs_sync_daemon eth0 V\n}\n"+conf), 0o600))
 	for i, name := range []string{"d1", "d2"} {
 		_, err := lab.AddHost(name, fmt.Sprintf("10.9.0.%d/24", i+1))
 		p.try(err)
@@ -145,21 +144,27 @@ func (f *balancing) open() { f.send(0x02, 0x10, 0x18) } // SYN, ACK, and a reque
 
 // send sends packets with the given TCP flags from a new client port.
 func (f *balancing) send(packets ...byte) {
-	f.Helper()
-	from := netip.AddrFrom4([4]byte{10, 9, 0, byte(200 + f.opened/50_000)})
-	port := 10_000 + f.opened%50_000
+	f.segments(f.opened, packets...)
 	f.opened++
-	to := netip.MustParseAddr(vip)
+}
+
+// segments sends packets with the given TCP flags on the connection with a number.
+func (f *balancing) segments(conn int, packets ...byte) {
+	from, port := netip.AddrFrom4([4]byte{10, 9, 0, byte(200 + conn/50_000)}), 10_000+conn%50_000
 	for _, flags := range packets {
-		h := ipv4.Header{Version: 4, Len: ipv4.HeaderLen, TotalLen: 40, TTL: 64, Protocol: unix.IPPROTO_TCP,
-			Src: from.AsSlice(), Dst: to.AsSlice()}
-		b, err := h.Marshal()
-		f.try(err)
-		// IPVS does not look at the checksum of what it does not change.
-		b = append(b, byte(port>>8), byte(port), 0, 80, 0, 0, 0, 1, 0, 0, 0, 1, 5<<4, flags, 0xff, 0xff, 0, 0, 0, 0)
-		f.try(unix.Sendto(f.raw, b, 0, &unix.SockaddrInet4{Addr: to.As4()}))
+		f.packet(from, unix.IPPROTO_TCP,
+			[]byte{byte(port >> 8), byte(port), 0, 80, 0, 0, 0, 1, 0, 0, 0, 1, 5 << 4, flags, 0xff, 0xff, 0, 0, 0, 0})
 	}
 }
+
+// packet sends to the VIP. IPVS does not look at the checksum of what it does not change.
+func (f *balancing) packet(from netip.Addr, protocol byte, payload []byte) {
+	b := append(make([]byte, 0, 64), 0x45, 0, 0, 0, 0, 0, 0, 0, 64, protocol, 0, 0) // the kernel adds the length
+	b = append(append(append(b, from.AsSlice()...), vipAddr.AsSlice()...), payload...)
+	f.try(unix.Sendto(f.raw, b, 0, &unix.SockaddrInet4{Addr: vipAddr.As4()}))
+}
+
+var vipAddr = netip.MustParseAddr(vip)
 
 // has is how many open connections the kernel of a director has.
 func (f *balancing) has(director string) int {
@@ -229,6 +234,6 @@ func BenchmarkFlowsLatency(b *testing.B) {
 		_ = f.lab.Close()
 	}
 	measure(0, newBalancing(m.pair))
-	measure(1, newMulticast(b))
+	measure(1, newMulticast(b, balancedFile))
 	judge(b, rows)
 }

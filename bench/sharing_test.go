@@ -65,6 +65,11 @@ func newSharer(c memberConfig, cert tls.Certificate, st cluster.Store) *sharer {
 	if c.Active {
 		host.Active = []netip.Addr{netip.MustParseAddr(activeVIP)}
 	}
+	if c.Owned {
+		if host.Moving = []netip.Addr{netip.MustParseAddr(activeVIP)}; c.Self == 0 {
+			host.Here = host.Moving
+		}
+	}
 	s.Hear(supervisor.Flows{Host: &host})
 	s.Hear(supervisor.Flows{Programmed: &relay.Programmed{}})
 	go s.Run(context.Background())

@@ -34,6 +34,7 @@ type memberConfig struct {
 	Keys    []ed25519.PrivateKey
 	Sharing bool // it shares LVS connections too
 	Active  bool // activeVIP is active-active
+	Owned   bool // the first member owns it instead
 }
 
 func (c *memberConfig) dial(ctx context.Context, cert tls.Certificate, m cluster.Member) (net.Conn, error) {
