@@ -156,7 +156,7 @@ func newServer(cfg Config) (*Server, error) {
 			s.workers.NotifyVRRP(supervisor.Message{Kind: supervisor.KindLeases, Holding: &h})
 		}})
 	s.events = events.New(s.fleet, self.Journal, s.auth.Author)
-	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.connsync.Sharing.Status,
+	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.connsync.Status,
 		Services: s.inspect.LocalServices, Events: self.Journal.Counts, Publish: s.peers.Publish}
 
 	renderer := &push.Renderer{}

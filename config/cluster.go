@@ -282,6 +282,17 @@ func (d *decoder) checkCluster() {
 		ignored(k.FlowsWait.Pos, "flows_wait", "delete either flows_wait or \"flows off\"",
 			"flows_wait has no effect with \"flows off\", which disables connection sync")
 	}
+	for _, v := range d.cfg.VirtualServers {
+		switch {
+		case !v.Flows.Set:
+		case v.Flows.V && !k.Shares():
+			ignored(v.Flows.Pos, "flows", `delete "flows off" from the cluster block, and put it into the other services`,
+				`"flows on" has no effect, because the cluster block turns off all connection sync`)
+		case d.cfg.SyncDaemon() != nil:
+			ignored(v.Flows.Pos, "flows", "delete either flows or lvs_sync_daemon",
+				"flows has no effect with lvs_sync_daemon, which syncs all services")
+		}
+	}
 	if len(k.Peers) > 0 {
 		if k.SignAdverts.V {
 			ignored(k.SignAdverts.Pos, "sign_adverts",

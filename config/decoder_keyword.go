@@ -44,6 +44,8 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 		if strings.EqualFold(n, kw) {
 			hint += " keywords are case-sensitive"
 		}
+	} else if kw == "flows" {
+		hint = "flows belongs in a cluster block, or in a virtual_server block for that service alone"
 	} else if block, ok := d.schema.BlockOf(kw); ok {
 		hint = kw + " belongs " + schema.Where(block)
 	} else if n, block, ok := d.schema.NearestAnywhere(kw); ok {

@@ -23,11 +23,24 @@ func TestSyncIsMeasured(t *testing.T) {
 		s.comesToPrint(20*time.Second, "d1", "sync status", "lacks 50 connections", "not on d2")
 		s.comesToPrint(40*time.Second, "d1", "status", "lacks at least 50 of the owner's connections")
 		conns := tcp("not injected")
-		s.script("d2", "iptables-legacy -D "+loseInjections)
+		const loseAll = "INPUT -i lo -p udp -j DROP"
+		s.script("d2", "iptables-legacy -A "+loseAll+"; iptables-legacy -D "+loseInjections)
+		s.comesToPrint(40*time.Second, "d1", "status", "keeps failing: updates sent over lo", "firewall")
+		s.comesToPrint(10*time.Second, "d1", "drain d1", "clients may have to reconnect: the kernel of d2 lacks 122")
+		s.script("d2", "iptables-legacy -D "+loseAll)
 		s.shared(50, pair...)
 		s.ctl("d1", "drain", "d1", "--yes")
 		s.owned(30*time.Second, "d2", vip, pair...)
 		s.survive("repair of a backup", conns)
+
+		for k, change := range []string{"echo 1 >/proc/sys/net/ipv4/vs/sync_persist_mode", "ipvsadm --stop-daemon master"} {
+			s.script("d2", change)
+			s.sendRaw(20*(k+1), unix.IPPROTO_TCP, 21, tcpSegment(0x02), tcpSegment(0x10))
+			s.shared(50, pair...)
+			if copied, _ := s.counters("d1", "-t", 21); copied < 20*(k+1) {
+				s.Errorf("in sync after %q, but the backup has %d connections", change, copied)
+			}
+		}
 
 		// A small table would be scanned, and so repaired, even while the reports are lost.
 		s.sendRaw(21_000, unix.IPPROTO_UDP, 53, []byte{0, 8, 0, 0})
@@ -40,7 +53,7 @@ func TestSyncIsMeasured(t *testing.T) {
 		s.script("d2", "iptables-legacy -D "+loseReports)
 		s.shared(50, pair...)
 		s.script("d2", "iptables-legacy -A "+loseReports)
-		s.sendRaw(100, unix.IPPROTO_TCP, 83, tcpSegment(0x02), tcpSegment(0x10))
+		s.handshakes(150) // 100 of them are new
 		s.prints("d1", "undrain d1", 0, "d1 lacks at least 92 connections", "of d2 has stopped reporting")
 		s.owned(30*time.Second, "d1", vip, pair...)
 		s.survive("repair of an owner", conns)
@@ -87,11 +100,16 @@ func TestSyncIsSelective(t *testing.T) {
 		if n, _ := s.counters("d2", "-t", 84); n != 0 {
 			s.Errorf(`the backup has %d connections of a service with "flows off"`, n)
 		}
-		s.prints("d1", "sync status", 0, " in sync\nNot synced because of \"flows off\": 1 service")
+		s.prints("d1", "sync status", 0, " in sync\nNot synced because of \"flows off\": tcp 192.168.2.240:84")
 		s.prints("d1", "sync verify", 0, "all")
-		s.fail("d1")
-		s.owned(30*time.Second, "d2", vip, "d2")
-		s.survive("power loss", sets)
+		resumed, err := s.client(84, s.sources[:8]).OpenMany(s.ctx, 8)
+		s.check(err)
+		s.Cleanup(resumed.Close)
+		s.comesToPrint(10*time.Second, "d1", "drain d1", `connections of services with "flows off"`)
+		s.ctl("d1", "push", "--watch", "0", "--if-rev", "2", s.write("on.conf", s.conf))
+		s.ctl("d1", "drain", "d1", "--yes")
+		s.owned(30*time.Second, "d2", vip, pair...)
+		s.survive(`drain after "flows off" has gone`, append(sets, connSet{"TUN", resumed}))
 	})
 }
 

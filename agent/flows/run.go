@@ -92,7 +92,7 @@ func (s *Sharing) Hear(f supervisor.Flows) {
 		s.kernel = f.Dropped
 	}
 	if f.Gap {
-		s.events = append(s.events, flows.Gap{})
+		s.events = append(s.events, flows.Gap{Withheld: f.Withheld})
 	}
 	if s.on && !was {
 		s.caught = false

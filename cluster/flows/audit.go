@@ -27,6 +27,7 @@ type audit struct {
 	place   Place
 
 	pools            map[connsync.Pool]*poolAudit
+	excluded         connsync.Excluded
 	round            uint64 // completed ones
 	repairAt, repair time.Duration
 }
@@ -43,10 +44,9 @@ type AuditState struct {
 	// lacked after a repair.
 	Missing int `json:"missing,omitempty"`
 	Lasting int `json:"lasting,omitempty"`
-	// Lacking lists the first pools with missing entries.
-	Lacking []connsync.Pool `json:"lacking,omitempty"`
-	// Excluded counts the services with "flows off".
-	Excluded int `json:"excluded,omitempty"`
+	// Lacking lists the first pools with missing entries, if those are known.
+	Lacking  []connsync.Pool   `json:"lacking,omitempty"`
+	Excluded connsync.Excluded `json:"excluded,omitzero"`
 }
 
 // maxLacking bounds AuditState.Lacking.
@@ -54,7 +54,8 @@ const maxLacking = 16
 
 // Lacks reports whether the kernel may lack entries of a VIP. The zero address stands for firewall marks.
 func (s AuditState) Lacks(vip netip.Addr) bool {
-	return len(s.Lacking) == maxLacking || slices.ContainsFunc(s.Lacking, func(p connsync.Pool) bool { return p.VIP == vip })
+	return len(s.Lacking) == maxLacking || s.Missing > 0 && s.Lacking == nil ||
+		slices.ContainsFunc(s.Lacking, func(p connsync.Pool) bool { return p.VIP == vip })
 }
 
 // poolAudit is what earlier rounds found for a Pool.
@@ -104,7 +105,7 @@ const (
 // Audit returns the latest result.
 func (r *Relay) Audit() AuditState {
 	a := &r.audit
-	s := AuditState{Rounds: a.round, Servers: a.counted.Of, Compared: a.from, Excluded: a.counted.Excluded}
+	s := AuditState{Rounds: a.round, Servers: a.counted.Of, Compared: a.from, Excluded: a.excluded}
 	for pool, p := range a.pools {
 		if s.Kernel += p.kernel; p.missing > 0 {
 			s.Lacking = append(s.Lacking, pool)
@@ -158,6 +159,9 @@ func (a *audit) take(c Counted) {
 		return
 	}
 	a.waiting, a.counted, a.place, a.page = false, c, Place{}, make(map[connsync.Pool]*census, len(c.Pools))
+	if a.from == 0 {
+		a.excluded = c.Excluded
+	}
 	for k := range c.Pools {
 		a.page[c.Pools[k].Pool] = &census{PoolCount: &c.Pools[k]}
 	}
@@ -307,7 +311,11 @@ func (r *Relay) judgeSurplus(c *census, p *poolAudit, slack int, cheap bool) {
 	if cheap {
 		since, known = p.last, true
 	}
-	quiet := cheap && slack == 0 && c.Opened == p.last // so the surplus is hardly on its way
+	// Without traffic, a surplus is hardly on its way. For a Flush, a cheap scan settles any doubt.
+	quiet := cheap && (slack == 0 && c.Opened == p.last || r.audit.hurry)
+	if quiet {
+		since, slack = c.Opened, 0
+	}
 	p.last = c.Opened
 	if !known || c.Opened < since {
 		return

@@ -58,7 +58,10 @@ type Heard struct {
 }
 
 // Gap says that reports were lost between the kernel and the Relay.
-type Gap struct{}
+type Gap struct {
+	// Withheld says that they were never made or passed on, because of a setting. Otherwise an overload lost them.
+	Withheld bool
+}
 
 // Counted answers a Count with one page of the kernel's counters.
 type Counted struct {

@@ -235,7 +235,7 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 	case Heard:
 		r.heard(ev)
 	case Gap:
-		r.overloaded = true
+		r.overloaded = r.overloaded || !ev.Withheld
 		r.rescan()
 	case Flush:
 		if r.flush.wanted = ev.ID; r.flush.unanswered == 0 {

@@ -34,7 +34,8 @@ type ScanState struct {
 	Repair bool `json:"repair,omitempty"`
 }
 
-// scanRest is the least pause after a scan, so that a lasting overload does not cause one after the other.
+// scanRest is the least pause after a scan in an overload, so that one does not follow the other. Otherwise a
+// quick scan is followed by ten times its duration.
 const scanRest = 10 * time.Second
 
 // Scanning reports whether the kernel may have connections that the table lacks.
@@ -166,5 +167,10 @@ func (r *Relay) endScan(h Heard) {
 		*s = scan{id: s.id, before: s.found, missing: s.missing + s.found}
 		return
 	}
-	*s = scan{id: s.id, next: r.now + max(scanRest, r.now-s.began)}
+	took := r.now - s.began
+	rest := max(scanRest, took)
+	if !r.overloaded && !h.ScanFailed {
+		rest = min(rest, 10*took)
+	}
+	*s = scan{id: s.id, next: r.now + rest}
 }

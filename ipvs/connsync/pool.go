@@ -49,5 +49,13 @@ type Page struct {
 	Pools []PoolCount `json:",omitempty"`
 	// Next is where the next page begins, or 0 after the last one. Of is the number of all pools.
 	Next, Of int
-	Excluded int `json:",omitempty"` // services that are not synced
+	// Excluded is only on the first page.
+	Excluded Excluded `json:",omitzero"`
+}
+
+// Excluded describes the services with "flows off".
+type Excluded struct {
+	Services int      `json:"services"`
+	Names    []string `json:"names"`       // of the first few
+	Conns    int      `json:"connections"` // active ones in this kernel
 }

@@ -17,7 +17,7 @@ import (
 // guestTimeout bounds a guest: boot, the whole show at a guest's speed, halt.
 const guestTimeout = 4 * time.Minute
 
-// ecmpMemoryMB is the memory of a guest that also runs a router and the bgp workers.
+// ecmpMemoryMB is the memory of a guest that also runs a router and the bgp workers, or a user's programs.
 const ecmpMemoryMB = 768
 
 // chooseLevel applies the needs of each mode to choose.
@@ -87,7 +87,7 @@ func runGuest(ctx context.Context, o Options, g guest) error {
 		return fmt.Errorf("--level uml: %w", err)
 	}
 	job := uml.Job{Argv: append([]string{self}, os.Args[1:]...), Timeout: guestTimeout, Stdout: o.Out}
-	if o.ECMP {
+	if o.ECMP || o.shell {
 		job.MemoryMB = ecmpMemoryMB
 	}
 	if o.shell {

@@ -18,7 +18,7 @@ func (s *Service) flushLocal(ctx context.Context) (api.Flows, error) {
 	ctx, cancel := context.WithTimeout(ctx, api.FlushWait)
 	defer cancel()
 	flushed := s.Sharing.Flush(ctx)
-	f := s.status()
+	f := s.Status()
 	f.Flushed = flushed
 	return f, nil
 }

@@ -32,7 +32,7 @@ func (s *Service) AwaitHandover(ctx context.Context, moves []directors.Move) (la
 		states := s.states(ctx, everyone)
 		late, hopeless := h.poll(states)
 		if len(late) == hopeless || time.Now().After(limit) {
-			return late
+			return append(late, excluded(moves, states)...)
 		}
 		flushing, cancel := context.WithDeadline(ctx, limit)
 		h.flushed(s.flush(flushing, states, h.awaits))
@@ -41,6 +41,40 @@ func (s *Service) AwaitHandover(ctx context.Context, moves []directors.Move) (la
 			return late
 		}
 	}
+}
+
+// Risks says which connections the moves would break, as far as that is known without a marker.
+func (s *Service) Risks(ctx context.Context, moves []directors.Move) (risks []string) {
+	if len(moves) == 0 {
+		return nil
+	}
+	states := s.states(ctx, everyone)
+	for _, a := range states {
+		switch f := a.Got; {
+		case f.Stalled && leaves(moves, a.Node):
+			risks = append(risks, fmt.Sprintf("%s has not synced %s, because its kernel has stopped reporting",
+				a.Node, atRisk(f)))
+		case f.Audit != nil && f.Audit.Missing > 0 &&
+			slices.ContainsFunc(moves, func(m directors.Move) bool { return m.To == a.Node }):
+			risks = append(risks, fmt.Sprintf("the kernel of %s lacks %s", a.Node, api.Plural(f.Audit.Missing, "connection")))
+		}
+	}
+	return append(risks, excluded(moves, states)...)
+}
+
+func leaves(moves []directors.Move, director string) bool {
+	return slices.ContainsFunc(moves, func(m directors.Move) bool { return m.From == director })
+}
+
+// excluded names the old owners that have connections of services with "flows off".
+func excluded(moves []directors.Move, states []api.Answer[api.Flows]) (list []string) {
+	for _, a := range states {
+		if x := a.Got.Audit; x != nil && x.Excluded.Conns > 0 && leaves(moves, a.Node) {
+			list = append(list, fmt.Sprintf(`%s has %s of services with "flows off"`, a.Node,
+				api.Plural(x.Excluded.Conns, "connection")))
+		}
+	}
+	return list
 }
 
 // handover tracks which revisions of the table the new owners need.
@@ -53,7 +87,7 @@ type handover struct {
 // awaits reports whether a director is an old owner that has not flushed yet.
 func (h *handover) awaits(name string) bool {
 	_, known := h.goals[name]
-	return !known && slices.ContainsFunc(h.moves, func(m directors.Move) bool { return m.From == name })
+	return !known && leaves(h.moves, name)
 }
 
 func (h *handover) flushed(answers []api.Answer[api.Flows]) {

@@ -35,6 +35,8 @@ type Service struct {
 	gate    *auth.Gate
 	place   atomic.Pointer[flows.Place] // the last one opened, or nil
 
+	surplus surplus
+
 	asking    sync.Mutex // keeps the questions in order
 	questions questions
 }
@@ -119,7 +121,7 @@ func (s *Service) initialSyncDone() {
 }
 
 // HandleLocal returns this director's sync state.
-func (s *Service) HandleLocal(*http.Request) (any, error) { return s.status(), nil }
+func (s *Service) HandleLocal(*http.Request) (any, error) { return s.Status(), nil }
 
 // HandleCluster returns the sync state of all directors.
 func (s *Service) HandleCluster(r *http.Request) (any, error) {
@@ -153,6 +155,6 @@ func (s *Service) states(ctx context.Context, wanted func(name string) bool) []a
 		witness[m.Name] = m.Witness
 	}
 	return fleet.Ask(ctx, s.fleet, func(name string) bool { return !witness[name] && wanted(name) },
-		func(context.Context) (api.Flows, error) { return s.status(), nil },
+		func(context.Context) (api.Flows, error) { return s.Status(), nil },
 		func(ctx context.Context, c *api.Client) (api.Flows, error) { return c.OwnFlows(ctx) })
 }

@@ -25,14 +25,18 @@ func (s *Service) Watch(ctx context.Context) {
 	var own, copies unsynced
 	buckets := 0 // hash buckets of IPVS; 0 while unknown
 	for pulse.Sleep(ctx, pulse.Next(watchInterval)) {
-		now := s.status()
+		now := s.Status()
 		was := behind
 		behind = isBehind(last, now)
 		wasInSync = wasInSync || now.Off == "" && !behind
 		// During an upgrade from an older version there may be no peer to sync with.
 		c := node.Condition{Kind: node.EventFlowsBehind, Remark: !wasInSync}
 		if behind && was {
-			c.Text = "this director's IPVS table lacks some of the owner's connections, so they would " +
+			some := "some"
+			if now.Audit != nil && now.Audit.Missing > 0 {
+				some = fmt.Sprint("at least ", copies.state(uint64(now.Audit.Missing)))
+			}
+			c.Text = "this director's IPVS table lacks " + some + " of the owner's connections, so they would " +
 				"break in a failover"
 			c.Todo = "clusterctl sync status"
 		} else if now.Audit != nil && now.Audit.Lasting > 0 {

@@ -18,8 +18,9 @@ type Flows struct {
 	Counted    *flows.Counted    `json:"counted,omitempty"`
 	Injected   *flows.Injected   `json:"injected,omitempty"`
 	// connections that the checker worker has not passed on since its start, by the reason
-	Dropped map[string]uint64 `json:"dropped,omitempty"`
-	Gap     bool              `json:"gap,omitempty"` // reports of the kernel were lost
+	Dropped  map[string]uint64 `json:"dropped,omitempty"`
+	Gap      bool              `json:"gap,omitempty"`      // reports of the kernel were lost
+	Withheld bool              `json:"withheld,omitempty"` // with Gap: see flows.Gap
 
 	Scan   *flows.Scan   `json:"scan,omitempty"`
 	Count  *flows.Count  `json:"count,omitempty"`

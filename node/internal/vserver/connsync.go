@@ -16,6 +16,7 @@ import (
 type FlowServices struct {
 	byKey map[ipvs.Key]flowService
 	marks []ipvs.Key // those of firewall marks
+	off   []ipvs.Key // those with "flows off"
 }
 
 type flowService struct {
@@ -51,6 +52,9 @@ func NewFlowServices(n int, at func(k int) (*config.VirtualServer, []ipvs.Servic
 		slices.SortStableFunc(servers, func(a, b flowServer) int { return a.addr.Compare(b.addr) })
 		for _, s := range frontends {
 			f.byKey[s.Key] = flowService{servers, uint32(s.Persistence / time.Second), s.Port, !v.Syncs(), new(s.Key)}
+			if !v.Syncs() {
+				f.off = append(f.off, s.Key)
+			}
 			if s.FWMark != 0 {
 				f.marks = append(f.marks, s.Key)
 			}

@@ -1,8 +1,11 @@
 package vserver
 
 import (
+	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
+	"strings"
 
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
@@ -12,7 +15,8 @@ const (
 	// poolsPerPage keeps a connsync.Page within one message between the workers.
 	poolsPerPage = 200
 	// maxPoolPorts bounds connsync.PoolCount.Ports.
-	maxPoolPorts = 8
+	maxPoolPorts     = 8
+	maxExcludedNames = 4
 )
 
 // pool has the services that share a connsync.Pool.
@@ -24,16 +28,14 @@ type pool struct {
 // FlowPools lists the real servers of the synced services in a fixed order.
 type FlowPools struct {
 	list     []pool
-	excluded int
+	excluded []ipvs.Key // in order
 }
 
 // Pools builds the list, which takes long for a large configuration.
 func (f *FlowServices) Pools() *FlowPools {
-	excluded := 0
 	byPool := map[connsync.Pool][]ipvs.Key{}
 	for k, v := range f.byKey {
 		if v.off {
-			excluded++
 			continue
 		}
 		for _, r := range v.servers {
@@ -45,7 +47,7 @@ func (f *FlowServices) Pools() *FlowPools {
 	for _, p := range slices.SortedFunc(maps.Keys(byPool), connsync.Pool.Compare) {
 		list = append(list, pool{p, byPool[p]})
 	}
-	return &FlowPools{list, excluded}
+	return &FlowPools{list, f.off}
 }
 
 func poolOf(k ipvs.Key, d ipvs.Destination) connsync.Pool {
@@ -60,7 +62,7 @@ func (f *FlowPools) Count(from int, read func([]ipvs.Key) (ipvs.Table, error)) (
 	all := f.list
 	from = min(max(0, from), len(all))
 	page := all[from:min(from+poolsPerPage, len(all))]
-	out := connsync.Page{Of: len(all), Excluded: f.excluded, Pools: make([]connsync.PoolCount, len(page))}
+	out := connsync.Page{Of: len(all), Pools: make([]connsync.PoolCount, len(page))}
 	if next := from + len(page); next < len(all) {
 		out.Next = next
 	}
@@ -99,7 +101,52 @@ func (f *FlowPools) Count(from int, read func([]ipvs.Key) (ipvs.Table, error)) (
 			p.Ports = nil
 		}
 	}
+	if from == 0 && err == nil && len(f.excluded) > 0 {
+		out.Excluded, err = f.countExcluded(read)
+	}
 	return out, err
+}
+
+func (f *FlowPools) countExcluded(read func([]ipvs.Key) (ipvs.Table, error)) (connsync.Excluded, error) {
+	x := connsync.Excluded{Services: len(f.excluded)}
+	for _, k := range f.excluded[:min(len(f.excluded), maxExcludedNames)] {
+		name := fmt.Sprint("fwmark ", k.FWMark)
+		if k.FWMark == 0 {
+			name = fmt.Sprint(strings.ToLower(k.Protocol.String()), " ", netip.AddrPortFrom(k.Addr, k.Port))
+		}
+		x.Names = append(x.Names, name)
+	}
+	table, err := read(f.excluded)
+	for _, e := range table {
+		for _, d := range e.Destinations {
+			x.Conns += int(d.ActiveConns)
+		}
+	}
+	return x, err
+}
+
+// Resumes reports whether a service is synced that had "flows off" in an earlier configuration, which may be nil.
+func (f *FlowServices) Resumes(earlier *FlowServices) bool {
+	if earlier == nil {
+		return false
+	}
+	for _, k := range earlier.off {
+		if v := f.byKey[k]; v.servers != nil && !v.off {
+			return true
+		}
+	}
+	return false
+}
+
+// DatagramServices returns the services for UDP alone.
+func (f *FlowServices) DatagramServices() (keys []ipvs.Key) {
+	for k := range f.byKey {
+		if k.Protocol == ipvs.UDP {
+			keys = append(keys, k)
+		}
+	}
+	slices.SortFunc(keys, ipvs.Key.Compare)
+	return keys
 }
 
 func addCounters(p *connsync.PoolCount, d ipvs.Destination) {

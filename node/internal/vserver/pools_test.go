@@ -39,8 +39,8 @@ func TestCountPages(t *testing.T) {
 	var all []connsync.PoolCount
 	for from := 0; from > 0 || all == nil; {
 		page, err := f.Pools().Count(from, func([]ipvs.Key) (ipvs.Table, error) { return table, nil })
-		if text, _ := json.Marshal(page); err != nil || len(text) > 60_000 || page.Of != servers || page.Excluded != 1 {
-			t.Fatalf("from %d: %d bytes, %d pools, %d excluded, %v", from, len(text), page.Of, page.Excluded, err)
+		if text, _ := json.Marshal(page); err != nil || len(text) > 60_000 || page.Of != servers || (page.Excluded.Services == 1) != (from == 0) {
+			t.Fatalf("from %d: %d bytes, %d pools, %v excluded, %v", from, len(text), page.Of, page.Excluded, err)
 		}
 		all, from = append(all, page.Pools...), page.Next
 	}

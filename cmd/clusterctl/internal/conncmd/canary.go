@@ -76,7 +76,12 @@ prevents connections from surviving a failover.`,
 				}
 			}
 			if len(names) < 2 {
-				return api.Errorf(api.CodeNotFound, "connection sync is running on fewer than two directors").
+				found := "connection sync is running on fewer than two directors"
+				if len(s.Silent) > 0 {
+					found = "there is nothing to compare without an answer from " +
+						strings.Join(slices.Sorted(maps.Keys(s.Silent)), ", ")
+				}
+				return api.Errorf(api.CodeNotFound, "%s", found).
 					WithHint("to see why, run clusterctl sync status. If you use lvs_sync_daemon, list each " +
 						"kernel's connections with clusterctl conn --node NAME")
 			}
@@ -91,7 +96,7 @@ prevents connections from surviving a failover.`,
 				if err != nil {
 					return err
 				}
-				x.Silent, x.SourceNAT = s.Silent, s.SourceNAT
+				x.Silent, x.SourceNAT, x.excluded = s.Silent, s.SourceNAT, excludedOf(s)
 				return cmp.Or(c.Print(x, func(w io.Writer) { showComparison(w, x) }),
 					cli.FailIf(!x.complete() || x.SourceNAT.Certain()))
 			}

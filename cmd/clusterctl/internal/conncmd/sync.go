@@ -15,6 +15,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/sourcenat"
 	"quorate/internal/console"
+	"quorate/ipvs/connsync"
 )
 
 // Show is the older spelling of "sync status".
@@ -36,11 +37,13 @@ the others, and compares each kernel's connection counters with the cluster's.
   UNSENT       connections that the owner has not yet sent to the others
   IN SYNC ON   directors that the marker has reached, and that lack nothing
   CONNECTIONS  in a director's row: synced connections known to that director
+  KERNEL       "in sync", or what that director's kernel lacks or is doing
 
 The row "all others" covers firewall marks and addresses that belong to no
 vrrp_instance. Abandoned connections are counted until they time out.
 
-To compare the kernels connection by connection, run "clusterctl sync verify".`,
+The exit code does not depend on the state. "clusterctl sync verify" compares
+the kernels connection by connection, and exits with 1 if one is missing.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()
@@ -89,17 +92,34 @@ func showSync(w io.Writer, s *api.Sync) {
 				api.Plural(int(n.Dropped[why]), "connection"), console.Clean(why))
 		}
 	}
-	excluded := 0
-	for _, n := range s.Nodes {
-		if n.Audit != nil {
-			excluded = max(excluded, n.Audit.Excluded)
-		}
+	if slices.ContainsFunc(s.Nodes, func(n api.SyncNode) bool { return n.Unconfirmed }) &&
+		!slices.ContainsFunc(s.Nodes, func(n api.SyncNode) bool { return n.Scan != nil && !n.Stalled }) {
+		console.Say(w, "If this lasts, clusterctl status names the cause. Often a firewall drops traffic on lo.\n")
 	}
-	if excluded > 0 {
-		console.Say(w, "Not synced because of \"flows off\": %s\n", api.Plural(excluded, "service"))
-	}
+	showExcluded(w, excludedOf(s))
 	sourcenat.List(s.SourceNAT).Show(w)
 	showUnreachable(w, s.Silent)
+}
+
+// excludedOf returns the services with "flows off", as the director with the most of them lists them.
+func excludedOf(s *api.Sync) (x connsync.Excluded) {
+	for _, n := range s.Nodes {
+		if n.Audit != nil && n.Audit.Excluded.Services > x.Services {
+			x = n.Audit.Excluded
+		}
+	}
+	return x
+}
+
+func showExcluded(w io.Writer, x connsync.Excluded) {
+	if x.Services == 0 {
+		return
+	}
+	names := strings.Join(x.Names, ", ")
+	if more := x.Services - len(x.Names); more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	console.Say(w, "Not synced because of \"flows off\": %s\n", console.Clean(names))
 }
 
 // showUnreachable names the directors that did not respond.

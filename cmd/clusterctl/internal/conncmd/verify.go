@@ -16,6 +16,7 @@ import (
 	"quorate/internal/console"
 	"quorate/internal/pulse"
 	"quorate/ipvs"
+	"quorate/ipvs/connsync"
 )
 
 // comparison is the result of comparing the established connections in the directors' kernels.
@@ -28,6 +29,7 @@ type comparison struct {
 	Over      map[string]int    `json:"over,omitempty"`
 	Silent    map[string]string `json:"silent,omitempty"` // directors that did not answer, with the reason
 	SourceNAT sourcenat.List    `json:"source_nat,omitempty"`
+	excluded  connsync.Excluded
 }
 
 // serverConns are the connections of a virtual server to one of its real servers.
@@ -240,6 +242,7 @@ func showComparison(w io.Writer, x comparison) {
 		console.Say(w, "the kernel of %s still lists %s\n", console.Clean(name),
 			api.Plural(x.Over[name], "closed connection"))
 	}
+	showExcluded(w, x.excluded)
 	x.SourceNAT.Show(w)
 	showUnreachable(w, x.Silent)
 }

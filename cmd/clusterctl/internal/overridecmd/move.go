@@ -169,6 +169,9 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	}
 	if len(plan.Moves) > 0 && !m.yes && !m.req.Undo { // confirming an override also confirms its undo
 		effects := append(m.lines(plan.Moves, "moves"), sourcenat.List(plan.SourceNAT).Lines()...)
+		for _, l := range plan.Late {
+			effects = append(effects, "clients may have to reconnect: "+console.Clean(l))
+		}
 		if err := c.Confirm(strings.Join(effects, "; "), "Continue?", "add --yes"); err != nil {
 			return err
 		}

@@ -85,6 +85,16 @@ func (q *Queue) Tune(a node.TuneIPVS) {
 	})
 }
 
+// Enforce queues a check of the sysctls that must have their value. It calls changed, in the queue's goroutine,
+// after it has set one again.
+func (q *Queue) Enforce(changed func()) {
+	q.Do(func(ipvs.Backend) {
+		if was, err := q.tuning.enforce(); was && err == nil {
+			changed()
+		}
+	})
+}
+
 // Reorder queues a node.OrderDestinations action.
 func (q *Queue) Reorder(want ipvs.Table) {
 	q.call(func(b ipvs.Backend) (node.Event, error) { return q.reorder(b, want, q.tuning) })

@@ -25,6 +25,7 @@ type tuning struct {
 	in   func(func() error) error // runs a function in the IPVS namespace
 	root string                   // /proc/sys, except in tests
 	kept tunedFile
+	must []node.Sysctl // see enforce
 }
 
 // tunedFile holds the previous values.
@@ -60,6 +61,7 @@ func (t *tuning) apply(b ipvs.Backend, a node.TuneIPVS) error {
 	if err := t.resumeExpiry(); err != nil {
 		t.log.Warn(err.Error())
 	}
+	t.must = slices.DeleteFunc(slices.Clone(a.Sysctls), func(v node.Sysctl) bool { return !v.Must })
 	if a.KeepConnections {
 		if err := t.pauseExpiry(); err != nil {
 			return fmt.Errorf("%w, so the kernel closes all connections when clusterd stops", err)
@@ -72,6 +74,25 @@ func (t *tuning) apply(b ipvs.Backend, a node.TuneIPVS) error {
 		}), t.save())
 	}
 	return errors.Join(t.setTimeouts(b, a.Timeouts), t.in(func() error { return t.setSysctls(a.Sysctls) }))
+}
+
+// enforce sets the sysctls again that must have their value, and reports whether any had another.
+func (t *tuning) enforce() (changed bool, err error) {
+	err = t.in(func() error {
+		for _, v := range t.must {
+			if b, err := os.ReadFile(t.file(v.Name)); err == nil && strings.TrimSpace(string(b)) != v.Want {
+				changed = true // the new value is the one to restore
+				t.kept.Sysctls = slices.DeleteFunc(t.kept.Sysctls, func(k sysctlBefore) bool { return k.Name == v.Name })
+				t.log.Warn("another program has changed "+v.Name+", which connection sync needs",
+					"value", strings.TrimSpace(string(b)), "needed", v.Want)
+				if err := t.setSysctl(v); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	return changed, err
 }
 
 // holds reports whether clusterd has changed a sysctl.
@@ -127,39 +148,41 @@ func (t *tuning) setSysctls(list []node.Sysctl) error {
 		return !slices.ContainsFunc(list, func(v node.Sysctl) bool { return v.Name == name })
 	})}
 	for _, v := range list {
-		if t.holds(v.Name) {
-			continue
+		if !t.holds(v.Name) {
+			errs = append(errs, t.setSysctl(v))
 		}
-		b, err := os.ReadFile(t.file(v.Name))
-		now := strings.TrimSpace(string(b))
-		switch {
-		case errors.Is(err, os.ErrNotExist), err == nil && now == v.Want: // it is missing in a user namespace
-			continue
-		case err != nil:
-			errs = append(errs, err)
-			continue
-		case now != v.Default && !v.Must:
-			t.log.Warn("keeping the non-default value of "+v.Name+"; with this value, "+v.Otherwise,
-				"value", now, "recommended", v.Want)
-			continue
-		}
-		t.kept.Sysctls = append(t.kept.Sysctls, sysctlBefore{v.Name, now, v.Want})
-		if err = t.save(); err == nil {
-			err = os.WriteFile(t.file(v.Name), []byte(v.Want), 0)
-		}
-		if err != nil {
-			t.kept.Sysctls = t.kept.Sysctls[:len(t.kept.Sysctls)-1]
-			err = fmt.Errorf("cannot change %s from %s to %s: %w", v.Name, now, v.Want, err)
-			if v.Otherwise != "" {
-				err = fmt.Errorf("%w; as a result, %s", err, v.Otherwise)
-			}
-			errs = append(errs, err)
-			continue
-		}
-		t.log.Info("changed "+v.Name+"; clusterd restores the old value when it removes its IPVS services",
-			"value", v.Want, "before", now)
 	}
 	return errors.Join(errs...)
+}
+
+func (t *tuning) setSysctl(v node.Sysctl) error {
+	b, err := os.ReadFile(t.file(v.Name))
+	now := strings.TrimSpace(string(b))
+	switch {
+	case errors.Is(err, os.ErrNotExist), err == nil && now == v.Want: // it is missing in a user namespace
+		return nil
+	case err != nil:
+		return err
+	case now != v.Default && !v.Must:
+		t.log.Warn("keeping the non-default value of "+v.Name+"; with this value, "+v.Otherwise,
+			"value", now, "recommended", v.Want)
+		return nil
+	}
+	t.kept.Sysctls = append(t.kept.Sysctls, sysctlBefore{v.Name, now, v.Want})
+	if err = t.save(); err == nil {
+		err = os.WriteFile(t.file(v.Name), []byte(v.Want), 0)
+	}
+	if err != nil {
+		t.kept.Sysctls = t.kept.Sysctls[:len(t.kept.Sysctls)-1]
+		err = fmt.Errorf("cannot change %s from %s to %s: %w", v.Name, now, v.Want, err)
+		if v.Otherwise != "" {
+			err = fmt.Errorf("%w; as a result, %s", err, v.Otherwise)
+		}
+		return err
+	}
+	t.log.Info("changed "+v.Name+"; clusterd restores the old value when it removes its IPVS services",
+		"value", v.Want, "before", now)
+	return nil
 }
 
 func (t *tuning) restoreSysctls(which func(name string) bool) error {

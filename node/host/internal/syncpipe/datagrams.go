@@ -34,6 +34,8 @@ type datagrams struct {
 	seed     maphash.Seed
 	held     int // bytes
 	judged   int
+	// alwaysQueries are the services whose totals showed one-packet exchanges at the start of the last scan.
+	alwaysQueries map[ipvs.Key]bool
 }
 
 type datagramService struct {
@@ -110,7 +112,18 @@ func (d *datagrams) repeats(e connsync.Entry) bool {
 // and the kernel reports a stream again anyway.
 func (d *datagrams) skips(service ipvs.Key) bool {
 	s := d.services[service]
-	return s != nil && s.queries
+	return s != nil && s.queries || d.alwaysQueries[service]
+}
+
+// beforeScan judges services by their totals, because a worker that has just started knows nothing else.
+func (d *datagrams) beforeScan(counters ipvs.Table) {
+	const manyFlows = 1000
+	d.alwaysQueries = map[ipvs.Key]bool{}
+	for _, e := range counters {
+		s := datagramService{judged: true}
+		s.count(e)
+		d.alwaysQueries[e.Service.Key] = s.sum.flows > manyFlows && !s.streams()
+	}
 }
 
 // wanted returns the services whose counters the next tick needs.

@@ -85,3 +85,15 @@ func TestStreamAmongQueries(t *testing.T) {
 		t.Errorf("%d bytes are held", s.held)
 	}
 }
+
+// The scan after an upgrade leaves out the queries that the kernel still has.
+func TestScanSkipsQueries(t *testing.T) {
+	for packets, want := range map[uint64]bool{1: true, 20: false} {
+		var d datagrams
+		d.beforeScan(ipvs.Table{{Service: ipvs.Service{Key: dns}, Destinations: []ipvs.Destination{{
+			Stats: &ipvs.Stats{Traffic: ipvs.Traffic{Conns: 1e6, PacketsIn: packets * 1e6}}}}}})
+		if d.skips(dns) != want {
+			t.Errorf("with %d packets per flow, skips is %v", packets, !want)
+		}
+	}
+}

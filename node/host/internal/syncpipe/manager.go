@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/node"
+	"quorate/node/host/clock"
 	"quorate/node/host/internal/ipvstable"
 	"quorate/node/host/internal/syncdaemon"
 	"quorate/node/host/netns"
@@ -52,6 +54,9 @@ type Manager struct {
 	left  bool            // the previous worker was syncing connections
 	owed  bool            // off has not been sent yet
 	ended <-chan struct{} // closed when the last pipe has ended
+
+	opened   time.Duration // when the pipe was
+	failures int           // of pipes, since one last worked
 }
 
 // New returns an idle Manager. Its pipes end with ctx.
@@ -126,9 +131,13 @@ func (f *Manager) Excludes() func(ipvs.Conn) bool {
 
 // Receive handles a message from the cluster worker.
 func (f *Manager) Receive(m supervisor.Flows) {
-	if f.pipe != nil {
-		f.pipe.receive(m)
+	if f.pipe == nil {
+		return
 	}
+	if m.Probe != nil { // the marker would pass although a changed sysctl keeps other reports back
+		f.cfg.Table.Enforce(f.pipe.lostReports)
+	}
+	f.pipe.receive(m)
 }
 
 // syncConns implements kernelConns in the IPVS namespace.
@@ -180,6 +189,7 @@ func (k *syncConns) Kick(ctx context.Context) error {
 
 // Share performs a node.ShareFlows action.
 func (f *Manager) Share(a node.ShareFlows) {
+	earlier := f.want.Known
 	f.want = a
 	if a.Off != "" {
 		f.stop(a.Off)
@@ -192,9 +202,20 @@ func (f *Manager) Share(a node.ShareFlows) {
 	}
 	if f.pipe != nil {
 		f.pipe.known.Store(a.Known)
+		if a.Known.Resumes(earlier) { // an owner has not sent its connections, and a backup has not taken them
+			f.pipe.lostReports()
+			f.pipe.send(supervisor.Flows{Programmed: &flows.Programmed{}})
+		}
 	}
-	master, backup := ipvs.LocalDaemons()
-	f.daemons.Set([]ipvs.SyncDaemon{master, backup})
+	// The sysctls follow this action, and the master daemon reads sync_ports when it starts.
+	go f.cfg.Do(func() { f.cfg.Table.Do(func(ipvs.Backend) { f.cfg.Do(f.startDaemons) }) })
+}
+
+func (f *Manager) startDaemons() {
+	if f.want.Off == "" {
+		master, backup := ipvs.LocalDaemons()
+		f.daemons.Set([]ipvs.SyncDaemon{master, backup})
+	}
 }
 
 // daemonsUpdated handles the result of starting or stopping the daemons.
@@ -209,8 +230,12 @@ func (f *Manager) daemonsUpdated(r syncdaemon.Result) {
 	if err == nil && !f.runs {
 		f.kept = r.Started < len(r.Want) // an upgrade may restart the master daemon with other settings
 	}
-	if r.Started > 0 && f.pipe != nil { // another program has stopped it
-		f.pipe.lostReports()
+	if p := f.pipe; p != nil {
+		if r.Started > 0 {
+			f.cfg.Log.Warn("restarted a sync daemon of the kernel, which another program had stopped")
+			p.lostReports()
+		}
+		f.cfg.Table.Enforce(p.lostReports)
 	}
 	var held node.Condition
 	if errors.Is(err, unix.EADDRINUSE) {
@@ -239,6 +264,7 @@ func (f *Manager) start() {
 		return
 	}
 	f.pipe, f.off, f.owed = newPipe(f.cfg.Conn, c), "", false
+	f.opened = clock.Instant()
 	f.pipe.known.Store(f.want.Known)
 	f.pipe.setActive(f.host.Active)
 	f.pipe.restart(f.greeting(true))
@@ -260,6 +286,7 @@ func (f *Manager) greeting(fresh bool) []supervisor.Flows {
 // stop closes the pipe and tells the cluster worker why.
 func (f *Manager) stop(why string) {
 	f.end()
+	f.recovered()
 	if f.off != why {
 		f.off, f.owed = why, true
 		f.cfg.Log.Info("connection sync is off", "because", why)
@@ -277,6 +304,23 @@ func (f *Manager) end() {
 	}
 }
 
+const failing = "connection sync with the kernel"
+
+func cause(err error) string {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return "updates sent over lo do not reach the kernel's sync daemon"
+	}
+	return err.Error()
+}
+
+// recovered ends the condition of a failing pipe.
+func (f *Manager) recovered() {
+	if f.failures > 0 {
+		f.failures = 0
+		f.cfg.SetCondition(failing, node.Condition{})
+	}
+}
+
 // broke handles a failed pipe. The next check of the daemons reopens it, so the cluster worker is not
 // told.
 func (f *Manager) broke(p *pipe, err error) {
@@ -284,6 +328,10 @@ func (f *Manager) broke(p *pipe, err error) {
 		return // it was closed on purpose
 	}
 	f.cfg.Log.Warn("connection sync is briefly interrupted", "error", err)
+	if f.failures++; f.failures > 1 {
+		f.cfg.SetCondition(failing, node.Condition{Kind: node.EventFlowsBehind, Text: "connection sync keeps failing: " + cause(err),
+			Todo: `check that the firewall accepts all traffic on lo, and that "ipvsadm -L --daemon" lists two daemons`})
+	}
 	f.kept = true
 	f.end()
 }
@@ -292,6 +340,9 @@ func (f *Manager) broke(p *pipe, err error) {
 func (f *Manager) Housekeep() {
 	if f.pipe != nil {
 		f.pipe.housekeep()
+		if f.pipe.injected.Load() || clock.Instant() > f.opened+time.Minute {
+			f.recovered()
+		}
 	} else if f.owed {
 		f.owed = f.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindFlows, Worker: "checker",
 			Flows: &supervisor.Flows{Off: f.off}}) != nil

@@ -54,18 +54,19 @@ type kernelConns interface {
 
 // pipe carries connections between the kernel and the cluster worker, in both directions.
 type pipe struct {
-	conn   *supervisor.Conn
-	conns  kernelConns
-	known  atomic.Pointer[node.FlowServices]
-	active atomic.Pointer[map[netip.Addr]bool] // the active-active VIPs
-	end    func()
-	ended  chan struct{}
-	wake   chan struct{} // there is something to send
-	work   chan struct{} // there is something to inject
-	asked  chan struct{} // there is something to scan
-	came   chan struct{} // there are arrivals
-	second chan struct{} // datagrams wants its tick
-	counts chan countRequest
+	conn     *supervisor.Conn
+	conns    kernelConns
+	known    atomic.Pointer[node.FlowServices]
+	active   atomic.Pointer[map[netip.Addr]bool] // the active-active VIPs
+	injected atomic.Bool                         // the kernel has taken entries
+	end      func()
+	ended    chan struct{}
+	wake     chan struct{} // there is something to send
+	work     chan struct{} // there is something to inject
+	asked    chan struct{} // there is something to scan
+	came     chan struct{} // there are arrivals
+	second   chan struct{} // datagrams wants its tick
+	counts   chan countRequest
 
 	mu        sync.Mutex
 	outbox    []supervisor.Flows // sent before any entries
@@ -249,11 +250,11 @@ func (p *pipe) countLost() {
 	}
 }
 
-// lostReports tells the relay that the kernel has not reported for a while.
+// lostReports tells the relay that a setting has kept reports back for a while.
 func (p *pipe) lostReports() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.outbox = append(p.outbox, supervisor.Flows{Gap: true})
+	p.outbox = append(p.outbox, supervisor.Flows{Gap: true, Withheld: true})
 	nowait.Signal(p.wake)
 }
 
@@ -428,6 +429,7 @@ func (p *pipe) inject(ctx context.Context) error {
 				return err
 			}
 			p.noteProgress(injects)
+			p.injected.Store(p.injected.Load() || count > 0)
 		}
 		if len(injects) > 0 && !p.isNew(reader) {
 			p.send(supervisor.Flows{Injected: &flows.Injected{Seq: injects[len(injects)-1].Seq}})

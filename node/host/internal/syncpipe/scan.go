@@ -30,6 +30,10 @@ func (p *pipe) scanOnce(ctx context.Context) {
 	if id == 0 {
 		return
 	}
+	totals, _ := p.conns.Counters(p.known.Load().DatagramServices()) // without them, more is synced
+	p.mu.Lock()
+	p.datagrams.beforeScan(totals)
+	p.mu.Unlock()
 	wanted := func() bool { return p.scan == id && p.readers == reader } // mu is held
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
