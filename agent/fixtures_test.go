@@ -174,7 +174,8 @@ func TestStateFixtures(t *testing.T) {
 	for _, tc := range []struct {
 		commit            string
 		tokens, rs, users bool // releases with users also have drain
-		large             bool // generation 3 has more than 16 MiB, so the schema version is 6
+		// schema is the least version: 6 if generation 3 has more than 16 MiB, 7 if it has "flows off" in a service.
+		schema int
 	}{
 		{commit: "506b534"},
 		{commit: "cdc031ae", tokens: true, rs: true},
@@ -183,8 +184,9 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "47dc9c44", tokens: true, rs: true, users: true},
 		{commit: "407ea95e", tokens: true, rs: true, users: true},
 		{commit: "c5548a8c", tokens: true, rs: true, users: true},
-		{commit: "c58fca19", tokens: true, rs: true, users: true, large: true},
+		{commit: "c58fca19", tokens: true, rs: true, users: true, schema: 6},
 		{commit: "25d85773", tokens: true, rs: true, users: true},
+		{commit: "820346c2", tokens: true, rs: true, users: true, schema: 7},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
@@ -199,8 +201,7 @@ func TestStateFixtures(t *testing.T) {
 			f.agree(ms...)
 			for _, m := range ms {
 				f.hasHistory(m, 4)
-				if kv, _ := cluster.LocalKey(m.server.store.Current(), rules.KeyVersion); tc.large &&
-					rules.VersionOf(kv) < 6 {
+				if kv, _ := cluster.LocalKey(m.server.store.Current(), rules.KeyVersion); rules.VersionOf(kv) < tc.schema {
 					t.Errorf("%s has schema version %s", m.name, kv.Value)
 				}
 			}

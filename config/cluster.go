@@ -282,14 +282,13 @@ func (d *decoder) checkCluster() {
 		ignored(k.FlowsWait.Pos, "flows_wait", "delete either flows_wait or \"flows off\"",
 			"flows_wait has no effect with \"flows off\", which disables connection sync")
 	}
-	for _, v := range d.cfg.VirtualServers {
+	for _, flows := range d.facts.flows {
 		switch {
-		case !v.Flows.Set:
-		case v.Flows.V && !k.Shares():
-			ignored(v.Flows.Pos, "flows", `delete "flows off" from the cluster block, and put it into the other services`,
+		case flows.V && !k.Shares():
+			ignored(flows.Pos, "flows", `delete "flows off" from the cluster block, and put it into the other services`,
 				`"flows on" has no effect, because the cluster block turns off all connection sync`)
 		case d.cfg.SyncDaemon() != nil:
-			ignored(v.Flows.Pos, "flows", "delete either flows or lvs_sync_daemon",
+			ignored(flows.Pos, "flows", "delete either flows or lvs_sync_daemon",
 				"flows has no effect with lvs_sync_daemon, which syncs all services")
 		}
 	}

@@ -31,6 +31,7 @@ func (d *decoder) finish() {
 
 // facts is what the checks of the whole file need about objects that Lint does not keep.
 type facts struct {
+	flows   []Value[bool]  // the flows lines of the services
 	mixed   Pos            // the first real server behind a tunnel of the other family
 	weights map[string]int // of scripts
 	slow    bool           // the open virtual_server was told that its checks are slow

@@ -218,6 +218,9 @@ func (d *decoder) rememberService(v *VirtualServer, move shift) {
 	if d.noServices {
 		f.short = append(f.short, v.Short())
 	}
+	if v.Flows.Set {
+		f.flows = append(f.flows, Value[bool]{V: v.Flows.V, Set: true, Pos: move.of(v.Flows.Pos)})
+	}
 	if v.HASuspend {
 		f.suspended = append(f.suspended, v.Short())
 	}

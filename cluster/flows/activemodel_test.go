@@ -48,6 +48,7 @@ func TestActiveModel(t *testing.T) {
 	for s := first; s <= last; s++ {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) { playActive(t, s) })
 	}
+	t.Run("a restarted worker replays a close and a reuse", func(t *testing.T) { playActive(t, 592) })
 }
 
 func playActive(t *testing.T, seed uint64) {

@@ -211,8 +211,7 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		if r.joined, r.joinedAt = true, now; !r.sink.began {
 			r.sink.begin(t)
 			for _, a := range r.addresses() {
-				ours := t.VIP(a.table.Addr).Owner == r.self // or else a client may have reused a closed port since
-				a.filter(func(i *item) bool { return r.news(i) && (ours || !i.peeked) })
+				a.filter(func(i *item) bool { return r.news(i) && (!i.peeked || r.trustsPeek(a)) })
 				a.peeking = false
 			}
 			r.adoptEarly()
@@ -393,6 +392,9 @@ func (r *Relay) stillRefreshes(i *item) bool {
 // news says whether a word that was heard before there was a table tells it something.
 func (r *Relay) news(i *item) bool {
 	row := r.t.row(i.entry)
+	if i.past != nil && row != nil && alike(row, i.entry) {
+		i.past.closes = nil // replayed, they would look like another reuse of the port, and a real close would lose
+	}
 	return !r.covers(row, i.entry) && (row != nil || !i.entry.Over() || i.past != nil)
 }
 

@@ -95,6 +95,15 @@ func (r *Relay) anyReadable() bool {
 
 func (r *Relay) peekable(a *address) bool { return a.here && !a.peeked && !r.sink.began }
 
+// noQuorumAfter is longer than a director needs to get the table of a working group.
+const noQuorumAfter = 5 * time.Second
+
+// trustsPeek reports whether the kernel's closed entries are newer than the first table's. If another director
+// has been reporting until now, they may be old copies whose ports the clients have reused.
+func (r *Relay) trustsPeek(a *address) bool {
+	return r.t.VIP(a.table.Addr).Owner == r.self || a.here && r.now-a.since >= noQuorumAfter
+}
+
 func (r *Relay) startScan() {
 	if r.overloaded {
 		_, r.overloaded = r.Scanning() // until the loss is repaired, or its VIP has left

@@ -163,7 +163,7 @@ func (k *kicker) push() (arrived bool) {
 	_ = control(k.socket, func(fd int) error {
 		for b := [1]byte{}; ; arrived = true {
 			if _, err := nowait.Receive(fd, b[:], 0); err != nil {
-				return nil
+				return err // EAGAIN: there are no more
 			}
 		}
 	})

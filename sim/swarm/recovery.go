@@ -78,6 +78,7 @@ func (g *generator) recovery() {
 	g.byHand()
 	g.last()
 	g.late()
+	g.lonely()
 }
 
 // quiet claims that nothing has moved.

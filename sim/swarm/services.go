@@ -116,6 +116,28 @@ func (g *generator) late() {
 	g.say("check live")
 }
 
+// lonely restarts the owner of a pair while the other director is off the network and connections close.
+func (g *generator) lonely() {
+	owner := g.best(false)
+	if !g.held() || !g.lvs.churn || len(g.nodes) != 2 || g.keep || strings.Contains(owner, "|") {
+		return
+	}
+	other := g.nodes[1-slices.Index(g.nodes, owner)]
+	g.say("recover")
+	g.run(time.Minute)
+	g.say("nic %s down", other)
+	g.say("reconnect c3 2s")
+	g.run(5 * time.Second)
+	g.say("stop %s", owner)
+	g.run(time.Second)
+	g.say("start %s", owner)
+	g.run(15 * time.Second)
+	g.say("reconnect c3 1h")
+	g.say("recover")
+	g.run(40 * time.Second)
+	g.say("check live")
+}
+
 // world is what the verb world says of them.
 func (g *generator) world() string {
 	if g.held() {
