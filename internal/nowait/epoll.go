@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -54,6 +55,8 @@ func (e *Epoll) Wait(events []unix.EpollEvent) (int, error) {
 		return n != 0 && errno != unix.EINTR
 	})
 	switch {
+	case errors.Is(closed, os.ErrDeadlineExceeded):
+		return 0, closed
 	case closed != nil:
 		return 0, os.ErrClosed
 	case errno != 0:
@@ -61,6 +64,9 @@ func (e *Epoll) Wait(events []unix.EpollEvent) (int, error) {
 	}
 	return int(n), nil
 }
+
+// SetReadDeadline limits Wait.
+func (e *Epoll) SetReadDeadline(t time.Time) error { return e.f.SetReadDeadline(t) }
 
 // Close interrupts Wait.
 func (e *Epoll) Close() error { return e.f.Close() }

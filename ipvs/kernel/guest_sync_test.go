@@ -159,7 +159,7 @@ func testThereAndBack(t *testing.T, one, two *director, service, server string) 
 			t.Fatal(err)
 		}
 		go echoName(l)
-		for range 2 { // the second one pushes the first out of the kernel's buffer
+		for range ipvs.LocalBatch + 1 { // the last one pushes the first out of the kernel's buffer
 			c, err := net.DialTimeout("tcp", service, 5*time.Second)
 			if err != nil {
 				t.Fatal(err)

@@ -23,18 +23,18 @@ import (
 // connections that fill the message up.
 
 const (
-	// kickEvery is how long a connection waits at most, and kickIdle that after kickCalm without
+	// kickEvery is how long a connection waits at most, and kickIdle that after kickQuiet without
 	// packets.
 	kickEvery = 50 * time.Millisecond
 	kickIdle  = 100 * time.Millisecond
-	kickCalm  = time.Second
+	kickQuiet = time.Second
 	// kickClients last for more than ten seconds, net.ipv4.vs.sync_refresh_period: before that the
 	// kernel tells nothing new of the same connection.
 	kickClients = ipvs.LocalBatch * int(10400*time.Millisecond/kickEvery)
 	// kickBusy reports between two looks show that the messages fill up by themselves.
 	kickBusy = 4 * ipvs.LocalBatch
-	// kickRepair is the least time between two attempts to restore the service.
-	kickRepair = 5 * time.Second
+	// kickCalm is the least time between two attempts to restore the service.
+	kickCalm = 5 * time.Second
 )
 
 // kickService is the private service, and kickServer its real server: the socket that the packets
@@ -114,11 +114,11 @@ func (s *Sync) Kick(ctx context.Context, b ipvs.Backend) error {
 			calm = 0
 			k.owed.Store(true)
 		}
-		if k.reports.Swap(0) < kickBusy && k.owed.Swap(false) && !k.push() && time.Since(added) > kickRepair {
+		if k.reports.Swap(0) < kickBusy && k.owed.Swap(false) && !k.push() && time.Since(added) > kickCalm {
 			_ = b.Apply(add) // somebody has emptied the table
 			added = time.Now()
 		}
-		if calm > kickCalm {
+		if calm > kickQuiet {
 			return kickIdle
 		}
 		return kickEvery

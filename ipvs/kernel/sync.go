@@ -31,9 +31,9 @@ type Sync struct {
 	// they cannot.
 	Unguarded error
 
-	in      *os.File // outside Go's poller, which would wake the process for every message
-	ready   *nowait.Epoll
-	buf     [4096]byte // of one message: the master sends short ones, see ipvs.LocalDaemons
+	reports *os.File      // outside Go's poller, which would wake the process for every message
+	in      *nowait.Epoll // waits for reports
+	buf     [4096]byte    // of one message: the master sends short ones, see ipvs.LocalDaemons
 	garbled atomic.Uint64
 
 	out     *os.File
@@ -84,12 +84,12 @@ func openSync() (*Sync, error) {
 	s.markers.sent.Store(first)
 	s.markers.read.Store(first)
 	var err error
-	s.in, err = listenWith(syncGroup, master.Port, 0)
+	s.reports, err = listenWith(syncGroup, master.Port, 0)
 	if err == nil {
-		s.ready, err = nowait.NewEpoll()
+		s.in, err = nowait.NewEpoll()
 	}
 	if err == nil {
-		err = control(s.in, func(fd int) error { return s.ready.Arm(unix.EPOLL_CTL_ADD, fd) })
+		err = control(s.reports, func(fd int) error { return s.in.Arm(unix.EPOLL_CTL_ADD, fd) })
 	}
 	if err == nil { // the address tells it from the daemon's in /proc/net/udp
 		s.out, err = listen([4]byte{}, backup.Port)
@@ -131,10 +131,10 @@ func listenWith(addr [4]byte, port, flags int) (*os.File, error) {
 // Close ends Read and Inject.
 func (s *Sync) Close() error {
 	var errs []error
-	if s.ready != nil {
-		errs = append(errs, s.ready.Close())
+	if s.in != nil {
+		errs = append(errs, s.in.Close())
 	}
-	for _, f := range []*os.File{s.in, s.out, s.sockets, s.kick.socket, s.kick.stats} {
+	for _, f := range []*os.File{s.reports, s.out, s.sockets, s.kick.socket, s.kick.stats} {
 		if f != nil {
 			errs = append(errs, f.Close())
 		}
@@ -148,11 +148,11 @@ func (s *Sync) Close() error {
 func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
 	entries = b[:0]
 	for marked := false; ; {
-		err = control(s.in, func(fd int) error {
+		err = control(s.reports, func(fd int) error {
 			for len(entries)+len(s.buf) <= cap(entries) || count == 0 {
 				n, err := nowait.Receive(fd, s.buf[:], 0)
 				if errors.Is(err, unix.EAGAIN) && count == 0 && !marked {
-					return s.ready.Arm(unix.EPOLL_CTL_MOD, fd)
+					return s.in.Arm(unix.EPOLL_CTL_MOD, fd)
 				} else if errors.Is(err, unix.EAGAIN) {
 					return nil
 				} else if err != nil {
@@ -178,7 +178,7 @@ func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
 			return entries, count, err
 		}
 		var event [1]unix.EpollEvent
-		if _, err := s.ready.Wait(event[:]); err != nil {
+		if _, err := s.in.Wait(event[:]); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -188,7 +188,7 @@ func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
 // how many could not be understood.
 func (s *Sync) Lost() (unread, garbled uint64) {
 	garbled = s.garbled.Load()
-	raw, err := s.in.SyscallConn()
+	raw, err := s.reports.SyscallConn()
 	if err != nil {
 		return 0, garbled
 	}
