@@ -11,6 +11,7 @@
 // These bounds, as ratios to keepalived, are currently exceeded: CPU time per HTTP check (0.5), and
 // start with 1,000 services (0.75). Start with 10,000 services (0.75) and reload with 1,000 (1.0)
 // exceed their bounds in some runs. A one-line change in 10,000 services exceeds its 300 ms.
+// BenchmarkSyncCost exceeds all four of its bounds.
 // docs/benchmarks.md has the figures and profiles.
 //
 // Checks are measured on this kernel, whether it has IPVS or not, and IPVS in a guest of User Mode

@@ -90,7 +90,7 @@ func TestSyncOfTrio(t *testing.T) {
 			return
 		}
 		endpoints := s.etcd("rs1")
-		s.comesToPrint(time.Minute, "d1", "migrate --yes --to etcd --etcd "+endpoints, "exit 0\n")
+		s.comesToPrint(time.Minute, "d1", "migrate --to etcd --etcd "+endpoints, "exit 0\n")
 		s.settle(trio...)
 		s.trioEvents()
 	})

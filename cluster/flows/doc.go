@@ -70,7 +70,7 @@
 //     received the packet by mistake may already have reset the connection.
 //   - A director had a connection, and reports another real server without a close: The client may have
 //     reused its port for a new connection. The other directors accept the new real server only if the
-//     connection still carries traffic after 10 s.
+//     connection still carries traffic after 1.25 s.
 //   - Two directors assign a persistent client at the same time: The first update wins. The other director
 //     switches to the same real server once its own connections from that client have expired.
 //
