@@ -44,19 +44,26 @@ func (s *Service) AwaitHandover(ctx context.Context, moves []directors.Move) (la
 }
 
 // Risks says which connections the moves would break, as far as that is known without a marker.
-func (s *Service) Risks(ctx context.Context, moves []directors.Move) (risks []string) {
+func (s *Service) Risks(ctx context.Context, moves []directors.Move) []string {
 	if len(moves) == 0 {
 		return nil
 	}
-	states := s.states(ctx, everyone)
+	return risksOf(moves, s.states(ctx, everyone))
+}
+
+func risksOf(moves []directors.Move, states []api.Answer[api.Flows]) (risks []string) {
 	for _, a := range states {
+		arrives := slices.ContainsFunc(moves, func(m directors.Move) bool { return m.To == a.Node })
 		switch f := a.Got; {
+		case a.Err != nil || f.Off != "":
 		case f.Stalled && leaves(moves, a.Node):
 			risks = append(risks, fmt.Sprintf("%s has not synced %s, because its kernel has stopped reporting",
 				a.Node, atRisk(f)))
-		case f.Audit != nil && f.Audit.Missing > 0 &&
-			slices.ContainsFunc(moves, func(m directors.Move) bool { return m.To == a.Node }):
+		case !arrives:
+		case f.Audit != nil && f.Audit.Missing > 0:
 			risks = append(risks, fmt.Sprintf("the kernel of %s lacks %s", a.Node, api.Plural(f.Audit.Missing, "connection")))
+		case f.Stalled || !f.Joined || !f.Caught || f.Conns > 0 && f.Injected == 0:
+			risks = append(risks, a.Node+" is not in sync at present; see clusterctl sync status")
 		}
 	}
 	return append(risks, excluded(moves, states)...)

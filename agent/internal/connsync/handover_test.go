@@ -88,3 +88,26 @@ func TestHandoverNeedsTheMarker(t *testing.T) {
 	owner.Err = errors.New("timeout")
 	expect(120, "d1 does not answer", 1)
 }
+
+// The preview of a move warns of a new owner that is not in sync, even before it has a count.
+func TestRisks(t *testing.T) {
+	well := api.Flows{Joined: true, Caught: true, Conns: 9, Rev: 5, Injected: 4}
+	with := func(change func(*api.Flows)) api.Flows { f := well; change(&f); return f }
+	for _, c := range []struct {
+		from, to api.Flows
+		want     string
+	}{
+		{well, well, ""},
+		{well, api.Flows{Off: "no IPVS"}, ""},
+		{with(func(f *api.Flows) { f.Stalled, f.AtRisk = true, 3 }), well, "d1 has not synced at least 3 connections"},
+		{well, with(func(f *api.Flows) { f.Audit = &flows.AuditState{Missing: 2} }), "d2 lacks 2 connections"},
+		{well, with(func(f *api.Flows) { f.Stalled = true }), "d2 is not in sync"},
+		{well, with(func(f *api.Flows) { f.Injected = 0 }), "d2 is not in sync"},
+	} {
+		got := strings.Join(risksOf([]directors.Move{{From: "d1", To: "d2"}},
+			[]api.Answer[api.Flows]{{Node: "d1", Got: c.from}, {Node: "d2", Got: c.to}, {Node: "d3"}}), "; ")
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}

@@ -141,7 +141,7 @@ func kernelState(n api.SyncNode) string {
 	case n.Stalled && n.AtRisk > 0:
 		return fmt.Sprintf("has stopped reporting: at least %s not synced", api.Plural(n.AtRisk, "connection"))
 	case n.Stalled:
-		return "has stopped reporting new connections"
+		return "does not respond to markers"
 	case n.Missing() > 0:
 		return fmt.Sprintf("lacks %s; repairing", api.Plural(n.Missing(), "connection"))
 	case n.Scan != nil:
