@@ -15,7 +15,6 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/sourcenat"
 	"quorate/internal/console"
-	"quorate/ipvs/connsync"
 )
 
 // Show is the older spelling of "sync status".
@@ -101,25 +100,25 @@ func showSync(w io.Writer, s *api.Sync) {
 	showUnreachable(w, s.Silent)
 }
 
-// excludedOf returns the services with "flows off", as the director with the most of them lists them.
-func excludedOf(s *api.Sync) (x connsync.Excluded) {
+// excludedOf names the services with "flows off", as the director with the most of them lists them.
+func excludedOf(s *api.Sync) (names string) {
+	most := 0
 	for _, n := range s.Nodes {
-		if n.Audit != nil && n.Audit.Excluded.Services > x.Services {
-			x = n.Audit.Excluded
+		if n.Audit == nil || n.Audit.Excluded.Services <= most {
+			continue
+		}
+		x := n.Audit.Excluded
+		if most, names = x.Services, strings.Join(x.Names, ", "); most > len(x.Names) {
+			names += fmt.Sprintf(" and %d more", most-len(x.Names))
 		}
 	}
-	return x
+	return names
 }
 
-func showExcluded(w io.Writer, x connsync.Excluded) {
-	if x.Services == 0 {
-		return
+func showExcluded(w io.Writer, names string) {
+	if names != "" {
+		console.Say(w, "Not synced because of \"flows off\": %s\n", console.Clean(names))
 	}
-	names := strings.Join(x.Names, ", ")
-	if more := x.Services - len(x.Names); more > 0 {
-		names += fmt.Sprintf(" and %d more", more)
-	}
-	console.Say(w, "Not synced because of \"flows off\": %s\n", console.Clean(names))
 }
 
 // showUnreachable names the directors that did not respond.

@@ -16,7 +16,6 @@ import (
 	"quorate/internal/console"
 	"quorate/internal/pulse"
 	"quorate/ipvs"
-	"quorate/ipvs/connsync"
 )
 
 // comparison is the result of comparing the established connections in the directors' kernels.
@@ -29,7 +28,7 @@ type comparison struct {
 	Over      map[string]int    `json:"over,omitempty"`
 	Silent    map[string]string `json:"silent,omitempty"` // directors that did not answer, with the reason
 	SourceNAT sourcenat.List    `json:"source_nat,omitempty"`
-	excluded  connsync.Excluded
+	excluded  string            // see excludedOf
 }
 
 // serverConns are the connections of a virtual server to one of its real servers.
