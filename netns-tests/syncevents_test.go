@@ -36,7 +36,7 @@ func (s *syncSite) settle(directors ...string) {
 	s.shared(1, directors...)
 }
 
-// trioEvents has three directors fail and be maintained in every usual way. It takes several timeouts.
+// trioEvents has three directors fail and be maintained in every usual way. It outlasts the timeouts.
 func (s *syncSite) trioEvents() {
 	daemon := map[bool]string{false: "clusterd", true: "keepalived"}[s.peer]
 	busy := s.open("busy")
