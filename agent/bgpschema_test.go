@@ -50,7 +50,7 @@ func TestServiceFlowsNeedEveryMember(t *testing.T) {
 	wantCode(t, push("down"), api.CodeConflict, `"flows" in a virtual_server, but these members are down or too old: d3`)
 	startMember(t, st, ms[2].dir, nil)
 	poll.Eventually(t, "d3 is back", func() error { return push("up") })
-	if err := rules.Understood(&memReplica{s: st}, rules.ServiceFlows, "it"); err != nil {
+	if err := rules.Understood(&memReplica{s: st}, rules.NewFeatures, "it"); err != nil {
 		t.Error(err)
 	}
 }

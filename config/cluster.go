@@ -139,9 +139,16 @@ func (c *Cluster) SyncWait() time.Duration {
 // Shares says whether the directors are to share their connections.
 func (c *Cluster) Shares() bool { return c.Flows.V || !c.Flows.Set }
 
-// SetsServiceFlows reports whether any virtual_server has the keyword flows.
-func (c *Config) SetsServiceFlows() bool {
-	return slices.ContainsFunc(c.VirtualServers, func(v *VirtualServer) bool { return v.Flows.Set })
+// NewFeature names something in the configuration that needs version 7 of the store's rules, because
+// older releases would refuse or misread it. It returns "" if there is nothing of the kind.
+func (c *Config) NewFeature() string {
+	switch {
+	case slices.ContainsFunc(c.VirtualServers, func(v *VirtualServer) bool { return v.Flows.Set }):
+		return `"flows" in a virtual_server`
+	case c.Global.NotifyInOrder.Set:
+		return "notify_in_order"
+	}
+	return ""
 }
 
 func clusterRules() []rule {

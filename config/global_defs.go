@@ -132,6 +132,8 @@ func globalRules() []rule {
 			set: duration(0, time.Second, 1000*time.Second, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.ShutdownTimeout })},
 		{block: G, keyword: "notify_script_timeout", args: 1, note: ours("notify_script_timeout"),
 			set: duration(0, 0, 24*time.Hour, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.NotifyScriptTimeout })},
+		{block: G, keyword: "notify_in_order", note: ours("notify_in_order"),
+			set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.NotifyInOrder })},
 		{block: G, keyword: "log_unknown_vrids", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.LogUnknownVRIDs })},
 		{block: G, keyword: "vmac_prefix", args: 1, set: interfaceName(func(d *decoder) *Value[string] { return &d.cfg.Global.VMACPrefix })},
 		{block: G, keyword: "vmac_addr_prefix", args: 1,

@@ -302,7 +302,7 @@ func TestRulesMatchTables(t *testing.T) {
 		}
 	}
 	if want := []string{"global_defs smtp_auth", "global_defs shared_checks",
-		"global_defs notify_script_timeout", " cluster", "cluster flows",
+		"global_defs notify_script_timeout", "global_defs notify_in_order", " cluster", "cluster flows",
 		"cluster flows_wait", "cluster dead_interval", "cluster takeover", "cluster without_quorum",
 		"cluster peer", "cluster fence",
 		"cluster sign_adverts", "cluster mail", "cluster webhook", "cluster path_checks", "cluster vip_probe",

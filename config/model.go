@@ -120,6 +120,8 @@ type Global struct {
 	ShutdownTimeout   Value[time.Duration]
 	// NotifyScriptTimeout is how long a notify script may run; 0: no limit. keepalived has no such keyword.
 	NotifyScriptTimeout Value[time.Duration]
+	// NotifyInOrder makes each notify script wait for the end of the previous one. keepalived has no such keyword.
+	NotifyInOrder Value[bool]
 	LinkDelays          []LinkDelay // interface_up_down_delays
 }
 

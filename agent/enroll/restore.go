@@ -108,8 +108,8 @@ func initialSchema(o InitOptions, content []cluster.Op) int {
 	if o.Backup != nil {
 		switch cfg := activeConfig(o.Backup, o.Name); {
 		case cfg == nil:
-		case cfg.SetsServiceFlows():
-			return max(version, rules.ServiceFlows)
+		case cfg.NewFeature() != "":
+			return max(version, rules.NewFeatures)
 		case cfg.Cluster.BGP != nil:
 			return max(version, rules.BGP)
 		}

@@ -14,8 +14,8 @@ import (
 func (p *push) neededSchema() (version int, feature string) {
 	version, feature = rules.Needed(&p.gen), fmt.Sprintf("a configuration larger than %d MiB", cluster.MaxFileBytes>>20)
 	for _, cfg := range p.configs {
-		if cfg.SetsServiceFlows() {
-			return rules.ServiceFlows, `"flows" in a virtual_server`
+		if name := cfg.NewFeature(); name != "" {
+			return rules.NewFeatures, name
 		}
 		if cfg.Cluster.BGP != nil && version < rules.BGP {
 			version, feature = rules.BGP, "the bgp block"

@@ -28,8 +28,8 @@ const (
 	// BGP is the version that a push with a bgp block needs. It keeps releases without BGP out of the
 	// cluster; the stored format is the same.
 	BGP = 6
-	// ServiceFlows does the same for the keyword flows in a virtual_server.
-	ServiceFlows = 7
+	// NewFeatures does the same for what config.Config.NewFeature names.
+	NewFeatures = 7
 )
 
 // ruled is the version that committed entries are judged by, 0: they are not.

@@ -31,6 +31,7 @@ type queue struct {
 	waiting  []transition
 	starting bool // a goroutine works through waiting
 	running  []*notifyRun
+	skipped  bool // scripts were left out at shutdown
 }
 
 type transition struct {
@@ -41,6 +42,7 @@ type transition struct {
 // notifyRun is a running notify script.
 type notifyRun struct {
 	*spawn.Process
+	id         process
 	began      time.Time
 	superseded bool // the subject has changed its state since
 }
@@ -55,7 +57,8 @@ func (r *notifyRun) await(deadline time.Time) {
 
 // unfinished reports whether a script for the current state has not ended yet.
 func (q *queue) unfinished() bool {
-	return q.starting || slices.ContainsFunc(q.running, func(r *notifyRun) bool { return !r.superseded })
+	return q.starting || q.skipped ||
+		slices.ContainsFunc(q.running, func(r *notifyRun) bool { return !r.superseded })
 }
 
 // Notified is news of a notify script: it has ended, or it is slow.
@@ -130,6 +133,11 @@ func (s *Scripts) startWaiting(key string, q *queue) {
 		}
 		var previous *notifyRun
 		for _, c := range t.Commands {
+			if !s.awaitTurn(key, q) && t.State != "STOP" {
+				s.log.Warn("skipped a notify script at shutdown, because an earlier one is still running",
+					"instance", t.Name, "state", t.State, "script", name(c.Command))
+				continue
+			}
 			if previous != nil {
 				previous.await(previous.began.Add(s.pacing.headStart))
 			}
@@ -147,11 +155,12 @@ func (s *Scripts) startNotify(key string, q *queue, n node.Notify, c node.Notify
 		s.tell(news)
 		return nil
 	}
-	r := &notifyRun{Process: p, began: time.Now()}
+	r := &notifyRun{Process: p, id: identify(p.PID), began: time.Now()}
 	news.PID = p.PID
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q.running = append(q.running, r)
+	s.changed(key, q)
 	timeout := s.notifyTimeout
 	s.wg.Go(func() {
 		s.tell(s.supervise(r, news, timeout))
@@ -220,7 +229,9 @@ func (s *Scripts) changed(key string, q *queue) {
 // NoteIn records in a file, until ctx ends, which subjects have unfinished notify scripts. Those
 // scripts end with this process, and the next worker runs them again. Errors go to trouble.
 func (s *Scripts) NoteIn(ctx context.Context, path string, trouble func(error)) {
+	orphans := readUnfinished(path).Running
 	s.mu.Lock()
+	s.orphans = orphans
 	s.note = make(chan struct{}, 1)
 	s.mu.Unlock()
 	go func() {
@@ -230,9 +241,17 @@ func (s *Scripts) NoteIn(ctx context.Context, path string, trouble func(error)) 
 				return
 			case <-s.note:
 			}
-			u := unfinished{Boot: supervisor.BootID()}
+			u := unfinished{Boot: supervisor.BootID(), Running: map[string][]process{}}
+			for key, list := range orphans {
+				if list = slices.DeleteFunc(slices.Clone(list), process.ended); len(list) > 0 {
+					u.Running[key] = list
+				}
+			}
 			s.mu.Lock()
 			for key, q := range s.queues {
+				for _, r := range q.running {
+					u.Running[key] = append(u.Running[key], r.id)
+				}
 				if q.unfinished() {
 					u.Subjects = append(u.Subjects, key)
 				}

@@ -37,6 +37,9 @@ type Scripts struct {
 	mu            sync.Mutex
 	id            spawn.Identity
 	notifyTimeout time.Duration
+	inOrder       bool
+	closedAt      time.Time
+	orphans       map[string][]process // the previous worker's notify scripts, by subject
 	tracks        map[string]*track
 	queues        map[string]*queue
 	strays        map[string]*strays // by program
@@ -231,7 +234,7 @@ func name(c config.Command) string {
 // the programs that it started get no signal, and nothing is killed with SIGKILL.
 func (s *Scripts) Close() {
 	s.mu.Lock()
-	s.closed = true
+	s.closed, s.closedAt = true, time.Now()
 	s.quit()
 	for _, t := range s.tracks {
 		close(t.stop)

@@ -39,6 +39,7 @@ func (o *Notifiers) Configure(c *config.Config, clustered bool, pipes ...config.
 	g := c.Global
 	o.Scripts.SetIdentity(spawn.IdentityOf(g))
 	o.Scripts.SetNotifyTimeout(g.NotifyScriptTimeout.V)
+	o.Scripts.SetInOrder(g.NotifyInOrder.V)
 	o.fifos.Configure(pipes)
 	if o.mails = !clustered || c.Cluster.Mail.V == config.MailEach; !o.mails {
 		g.NotificationEmail = nil
