@@ -365,6 +365,7 @@ type (
 	PathsChanged   = event.PathsChanged
 	SendARP        = event.SendARP
 	Remember       = event.Remember
+	RememberLeases = event.RememberLeases
 	Recovered      = event.Recovered
 	Probation      = event.Probation
 	Held           = event.Held

@@ -57,6 +57,9 @@ func (d *director) electorVerb(c *command) bool {
 				ev.Unfinished = strings.Split(strings.ReplaceAll(strings.Join(a.Vals, ","), "/", " "), ",")
 			}
 		}
+		if !c.HasArg("forgetful") { // like release 25d85773
+			ev.Leases = d.leases
+		}
 		d.e = NewElector()
 		d.e.Step(d.now, ev)
 	case "stage":

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"quorate/cluster/holder"
 	"quorate/config"
 	"quorate/ipvs/ipvstest"
 )
@@ -83,6 +84,7 @@ type director struct {
 	told          string                  // the last Publish
 	question      uint64                  // the last AskCaught
 	doubt         uint64                  // the last PeerQuery
+	leases        holder.Holding          // the last RememberLeases
 	want          uint64                  // the last WantLeases
 	answers       []Event                 // to an ApplyOps that failed, and to CountTable
 	links         map[string]Link         // as last told

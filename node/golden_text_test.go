@@ -168,6 +168,9 @@ func (d *director) text(a Action) []string {
 	case AskCaught:
 		d.question = a.ID
 		return []string{"ask whether all connections are here"}
+	case RememberLeases:
+		d.leases = a.Holding
+		return []string{fmt.Sprintf("remember leases %v until %.3f, lost %v", a.Names, a.Until.Seconds(), a.Lost)}
 	case WantLeases:
 		d.want = a.Number
 		return []string{"want leases " + strings.Join(a.Names, " ")}

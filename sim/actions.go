@@ -44,6 +44,8 @@ func (d *daemon) act(p *process, a node.Action) {
 		d.sendARP(p, a)
 	case node.Remember:
 		d.held, d.signed = p.m.Held(), p.m.Signed()
+	case node.RememberLeases:
+		d.leased = a.Holding
 	case node.Refuse:
 		d.k.Refuse(a.Addrs)
 	case node.Fence:

@@ -64,6 +64,7 @@ type runDir struct {
 	alive   time.Duration // when the process last ran
 	reached []node.Reached
 	kept    node.RememberServices
+	leased  holder.Holding
 	applied announce.Apply
 }
 
@@ -185,7 +186,7 @@ func (d *daemon) start() {
 		d.proc.m = &frr{Machine: d.proc.m}
 	}
 	if len(d.held)+len(d.signed) > 0 { // first: what is fed counts as a sign of life
-		d.feed(node.Recovered{Alive: d.alive, Held: d.held, Signed: d.signed})
+		d.feed(node.Recovered{Alive: d.alive, Held: d.held, Signed: d.signed, Leases: d.leased})
 	}
 	if d.probation > 0 {
 		d.feed(node.Probation{For: d.probation})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/cluster/holder"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/announce"
@@ -51,6 +52,7 @@ func (h *Host) boot() {
 	h.k.Boot()
 	h.recordFaults()
 	h.d.held, h.d.signed, h.d.kept, h.d.announced = nil, nil, node.RememberServices{}, nil
+	h.d.leased = holder.Holding{}
 	h.d.applied = announce.Apply{}
 	h.w.check.Rebooted(h.d.view)
 	h.w.check.Look()

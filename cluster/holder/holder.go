@@ -178,12 +178,14 @@ func (h *Holder) Step(now time.Duration, ev Event) {
 		h.answered(ev)
 	case Lost:
 		// One that was cut off until now knows nothing of leases that others got a moment ago.
-		if ev.Is && !h.lost && h.now >= h.until && !slices.ContainsFunc(h.wanted, h.holds) {
+		// An owner without a lease has already waited for them, under the previous machine.
+		resumed := h.now < h.young && len(h.owned) > 0
+		if ev.Is && !h.lost && !resumed && h.now >= h.until && !slices.ContainsFunc(h.wanted, h.holds) {
 			h.others = h.now + TTL
 		}
 		h.lost, h.gap = ev.Is, h.gap || ev.Is
 	}
-	if h.gone() && h.now >= h.told.Until {
+	if h.gone() && h.now >= max(h.told.Until, h.young) { // an earlier machine may have told it more
 		h.wanted = nil
 	}
 }

@@ -127,8 +127,9 @@ func (e *Elector) recipient(key vridKey, p vrrp.Packet) *instance {
 }
 
 func (i *instance) receive(e *Elector, p vrrp.Packet) {
+	awaited := i.awaitsLease(e)
 	i.rx.at, i.rx.from = e.now, p.Src
-	if i.start.listening {
+	if i.start.listening || awaited {
 		for _, m := range i.movesWith() { // there is a successor
 			m.evaluate(e)
 		}

@@ -128,7 +128,7 @@ const (
 	adoptLater                 // leave them in place and listen for a successor
 )
 
-// adoption decides it. After a short silence no backup can have taken over. After a long one the
+// adoption decides it. After a short silence, or under a lease, no backup can have taken over. Otherwise the
 // instance listens for a master-down interval, while the kernel keeps serving, and continues as
 // MASTER if it hears nobody. Its track scripts were good before, so adoption does not wait for
 // their first result.
@@ -137,7 +137,8 @@ func (i *instance) adoption(e *Elector) adoption {
 		return adoptNever
 	}
 	// The last advert may be one interval older than the last sign of life.
-	if i.start.listenUntil == 0 && e.now-e.recovered.Alive < i.m.MasterDownInterval()-i.cfg.AdvertInt.V {
+	if i.start.listenUntil == 0 &&
+		(e.now-e.recovered.Alive < i.m.MasterDownInterval()-i.cfg.AdvertInt.V || i.hasLease(e) && !i.rx.from.IsValid()) {
 		return adoptNow
 	}
 	if e.otherDaemon.name != "" || slices.ContainsFunc(i.movesWith(), func(m *instance) bool { return m.givesUp(e) }) {

@@ -30,9 +30,6 @@ func (e *Elector) configure(c event.Configure) {
 	removed := e.configureInstances(c.Config, names, clustered)
 	e.configureGroups(c.Config)
 	e.updateSettings()
-	if e.leases.awaitUntil == 0 {
-		e.leases.awaitUntil = e.now + leaseAwait
-	}
 	e.sync.pending = e.sync.pending && e.syncWait() > 0
 	e.constrainAll()
 	e.inherit()

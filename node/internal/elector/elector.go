@@ -92,6 +92,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.configure(ev)
 	case event.Recovered:
 		e.recovered = ev
+		e.recoverLeases(ev)
 	case event.Probation:
 		e.beginCrashLoop(ev.For)
 	case event.Can:

@@ -16,12 +16,13 @@ import (
 // cluster worker answers which have one.
 type leases struct {
 	event.Leases
-	needed bool          // by some instance
-	lifted bool          // an instance may still be limited by a lease that it no longer needs
-	want   holder.Want   // as last sent
-	next   time.Duration // the earliest end of a master's lease
-	heard  bool          // an answer has arrived
-	// Until awaitUntil, an instance that the previous worker owned waits for that answer.
+	needed  bool           // by some instance
+	lifted  bool           // an instance may still be limited by a lease that it no longer needs
+	want    holder.Want    // as last sent
+	next    time.Duration  // the earliest end of a master's lease
+	saved   holder.Holding // as last checkpointed
+	unsaved bool           // an answer has arrived since
+	// Until awaitUntil, an instance that the previous worker owned may wait for the first answer.
 	awaitUntil time.Duration
 }
 
@@ -42,20 +43,34 @@ func (e *Elector) setLeases(l event.Leases) {
 			i.own.lease.grace = e.now + leaseGrace
 		}
 	}
-	first := !e.leases.heard
-	if e.leases.Leases, e.leases.heard = l, true; first {
+	e.leases.Leases, e.leases.unsaved = l, true
+	e.endLeaseWait()
+}
+
+// recoverLeases continues with the previous worker's leases. They stay valid until their end, whichever
+// workers restart meanwhile.
+func (e *Elector) recoverLeases(ev event.Recovered) {
+	e.leases.Holding, e.leases.saved = ev.Leases, ev.Leases
+	e.leases.awaitUntil = ev.Alive + holder.TTL
+}
+
+func (e *Elector) endLeaseWait() {
+	if e.leases.awaitUntil != 0 {
+		e.leases.awaitUntil = 0
 		e.evaluate()
 	}
 }
 
-// leaseAwait is ample for an answer from the cluster worker.
-const leaseAwait = 500 * time.Millisecond
-
-// awaitsLease reports whether the previous worker owned the VIPs and it is not yet known whether this one
-// may continue. The lease outlasts the wait.
+// awaitsLease reports whether the previous worker owned the VIPs but left no valid lease, which the
+// cluster worker may still have. The timed fence silences the VIPs if the wait outlasts the lease.
 func (i *instance) awaitsLease(e *Elector) bool {
-	return e.now-e.recovered.Alive < holder.TTL/2 && i.start.inherited && !i.started && !e.leases.heard &&
-		e.now < e.leases.awaitUntil && i.leased()
+	return e.now < e.leases.awaitUntil && i.start.inherited && !i.started && i.leased() && !i.rx.from.IsValid() &&
+		!i.hasLease(e) && !e.leases.Lost
+}
+
+// hasLease reports whether the instance has a lease, so that no other director can own its VIPs.
+func (i *instance) hasLease(e *Elector) bool {
+	return i.leaseState(e).Granted && e.now < e.leases.Until
 }
 
 func (i *instance) leased() bool { return i.own.settings.Leased }
@@ -94,10 +109,10 @@ func (e *Elector) applyLeases() {
 		return
 	}
 	l.lifted = false
-	if !l.heard && e.now < l.awaitUntil {
+	if e.now < l.awaitUntil {
 		l.next = l.awaitUntil
-	} else if !l.heard && l.want.Number == 0 {
-		e.evaluate()
+	} else {
+		e.endLeaseWait()
 	}
 	for _, i := range e.instances {
 		d := i.decide(e, nil)
@@ -112,7 +127,7 @@ func (e *Elector) applyLeases() {
 // wantLeases runs last in a step, so VIPs are released before their lease is.
 func (e *Elector) wantLeases() {
 	was := e.leases.want
-	if !e.leases.needed && len(was.Names) == 0 {
+	if !e.leases.needed && len(was.Names) == 0 && (e.generations.Running == nil || len(e.leases.saved.Names) == 0) {
 		return
 	}
 	next := holder.Want{Number: was.Number + 1}
@@ -121,16 +136,14 @@ func (e *Elector) wantLeases() {
 	}
 	for _, i := range e.instances {
 		waits, l := i.m.Wants(), &i.own.lease
-		if !i.started && i.leased() {
-			return // it may still be master
-		}
-		if !i.leased() || !waits && i.m.State() != vrrp.Master {
+		adopts := !i.started && (i.start.inherited || e.now < i.start.inheritUntil) // it may still become master
+		if !i.leased() || !waits && !adopts && i.m.State() != vrrp.Master {
 			l.since, l.waits = math.MaxUint64, 0
 			continue
 		}
 		next.Names = append(next.Names, i.cfg.Name)
 		next.Priorities = append(next.Priorities, i.m.Priority())
-		if !waits && !slices.Contains(e.leases.Names, i.cfg.Name) {
+		if !waits && !adopts && !slices.Contains(e.leases.Names, i.cfg.Name) {
 			next.Owned = append(next.Owned, i.cfg.Name)
 		}
 		if l.since == math.MaxUint64 || waits && was.Number == 0 {
@@ -146,11 +159,36 @@ func (e *Elector) wantLeases() {
 			i.peers.RequestLease(e.now, by)
 		}
 	}
-	if !slices.Equal(next.Names, was.Names) || !slices.Equal(next.Owned, was.Owned) || was.Number == 0 {
+	changed := !slices.Equal(next.Names, was.Names) || !slices.Equal(next.Owned, was.Owned) || was.Number == 0
+	if changed || e.leases.unsaved {
+		e.saveLeases()
+	}
+	if changed {
 		e.leases.want = next
 		e.emit(event.WantLeases{Want: next})
 	}
 }
+
+// saveLeases checkpoints the leases in use. It must precede a WantLeases that gives one up.
+func (e *Elector) saveLeases() {
+	l := &e.leases
+	now := holder.Holding{Lost: l.Lost}
+	for _, i := range e.instances {
+		if i.hasLease(e) {
+			now.Names = append(now.Names, i.cfg.Name)
+		}
+	}
+	if len(now.Names) > 0 || now.Lost {
+		now.Until = l.Until
+	}
+	if !slices.Equal(now.Names, l.saved.Names) || now.Until != l.saved.Until || now.Lost != l.saved.Lost {
+		e.emit(event.RememberLeases{Holding: now})
+	}
+	l.saved, l.unsaved = now, false
+}
+
+// leaseWaitReported is how long an instance waits for its lease before that is a problem.
+const leaseWaitReported = 500 * time.Millisecond
 
 // waitsForLease is the condition that an instance lacks its lease, or that the kernel cannot enforce it.
 // Every takeover waits briefly for its lease, which does not count.
@@ -161,7 +199,7 @@ func (i *instance) waitsForLease(e *Elector, now time.Duration) (c event.Conditi
 				"hangs, this host keeps answering for the VIPs after its lease expires",
 			Todo: "modprobe nf_tables, or install a kernel with nftables"}, true
 	}
-	if i.m.Limits().Forbid == "" || i.own.lease.waits == 0 || now-i.own.lease.waits < leaseAwait {
+	if i.m.Limits().Forbid == "" || i.own.lease.waits == 0 || now-i.own.lease.waits < leaseWaitReported {
 		return c, false
 	}
 	c = event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, SinceAt: i.own.lease.waits,

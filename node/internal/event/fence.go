@@ -45,6 +45,12 @@ type WantLeases struct{ holder.Want }
 // Leases answers WantLeases whenever a lease has changed or was renewed.
 type Leases struct{ holder.Holding }
 
+// RememberLeases asks the driver to save Recovered.Leases for the next worker, before it carries out the
+// next action. If it cannot, it must discard what it saved earlier.
+type RememberLeases struct{ holder.Holding }
+
+func (RememberLeases) action() {}
+
 // Fence is the timed fence of "takeover quorum": the kernel stops answering for a VIP at a deadline,
 // whatever happens to the daemon, so the next lease holder is the only owner.
 //

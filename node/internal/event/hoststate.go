@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"time"
 
+	"quorate/cluster/holder"
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node/netstate"
@@ -48,6 +49,7 @@ type Recovered struct {
 	// Signed has, per instance, the last clock of signed adverts minus the machine's clock. It keeps
 	// recorded adverts from being replayed after a restart.
 	Signed map[string]time.Duration
+	Leases holder.Holding // its last RememberLeases
 }
 
 // Probation reports, before the first Configure, that the previous workers crashed repeatedly. For the

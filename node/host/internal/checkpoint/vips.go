@@ -22,6 +22,7 @@ type VIPs struct {
 	dir      string
 	alive    *os.File
 	fd       int // of alive
+	leases   leaseFile
 	dirty    bool
 	beaten   time.Duration
 	holding  bool // the last list was not empty
@@ -54,7 +55,7 @@ func Open(dir string) (*VIPs, error) {
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint of held VIPs: %w", err)
 	}
-	return &VIPs{dir: dir, alive: f, fd: int(f.Fd())}, nil
+	return &VIPs{dir: dir, alive: f, fd: int(f.Fd()), leases: leaseFile{path: filepath.Join(dir, "vrrp-leases")}}, nil
 }
 
 // Load opens and reads the checkpoint of a dead worker.
@@ -90,7 +91,7 @@ func (c *VIPs) Recover() (node.Recovered, error) {
 	}
 	c.left = h.Table
 	c.signed.Store(&h.Signed)
-	found := node.Recovered{Held: h.Held, Signed: h.Signed}
+	found := node.Recovered{Held: h.Held, Signed: h.Signed, Leases: c.leases.read()}
 	var at [beatSize]byte
 	if n, _ := c.alive.ReadAt(at[:], 0); n == len(at) { // or it died before its first heartbeat
 		found.Alive = time.Duration(binary.LittleEndian.Uint64(at[:]))
@@ -124,7 +125,10 @@ func (c *VIPs) Save(held []node.Held) error {
 func (c *VIPs) path() string { return filepath.Join(c.dir, "vrrp-held.json") }
 
 // Close leaves the files in place.
-func (c *VIPs) Close() { _ = c.alive.Close() }
+func (c *VIPs) Close() {
+	_ = c.alive.Close()
+	_ = c.leases.file.Close() // it may be nil
+}
 
 // SetTable records the name of the no_accept table. The first call returns the previous worker's.
 func (c *VIPs) SetTable(name string) (previous string) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/cluster/holder"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 )
@@ -29,5 +30,24 @@ func TestMemoryDirectoryRemoved(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 		next.Close()
+	}
+}
+
+// The next worker gets the last leases, also if they are shorter than earlier ones, but nothing from a torn write.
+func TestLeases(t *testing.T) {
+	dir := t.TempDir()
+	c, err := Open(dir)
+	hosttest.Must(t, err)
+	defer c.Close()
+	hosttest.Must(t, c.Save(nil))
+	hosttest.Must(t, c.SaveLeases(holder.Holding{Names: []string{"VI_1", "VI_2"}, Until: time.Hour}))
+	hosttest.Must(t, c.SaveLeases(holder.Holding{Names: []string{"VI_2"}, Until: time.Minute}))
+	if got, _ := c.Recover(); len(got.Leases.Names) != 1 || got.Leases.Until != time.Minute {
+		t.Errorf("%+v", got.Leases)
+	}
+	_, err = c.leases.file.WriteAt([]byte("1"), int64(len(`00000000 {"names":["VI_`)))
+	hosttest.Must(t, err)
+	if got, _ := c.Recover(); len(got.Leases.Names) != 0 {
+		t.Errorf("after a torn write: %+v", got.Leases)
 	}
 }

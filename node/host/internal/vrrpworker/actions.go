@@ -65,6 +65,10 @@ func (w *worker) Act(a node.Action) {
 		if w.checkpoint != nil {
 			w.checkpoint.MarkDirty()
 		}
+	case node.RememberLeases:
+		if w.checkpoint != nil {
+			w.report.SetError("checkpoint of leases", w.checkpoint.SaveLeases(a.Holding))
+		}
 	case node.RunScript:
 		w.notifiers.Scripts.Track(a)
 	case node.WatchTrackers:
