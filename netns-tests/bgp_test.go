@@ -17,39 +17,51 @@ import (
 // routedVIP is in no subnet of the lab.
 var routedVIP = netip.MustParseAddr("198.51.100.10")
 
-// bgpRouter is a routing daemon on the host gw.
+// bgpRouter is a routing daemon.
 type bgpRouter struct {
 	*routerlab.Router
 	w     *world
 	route *routerlab.Watcher // of routedVIP
 }
 
-// startBGPRouter starts a router in AS 65000 for directors in AS 65010, with BFD and the password "secret".
+// startBGPRouter starts a router on gw in AS 65000 for directors in AS 65010, with BFD and the password "secret".
 func (w *world) startBGPRouter(kind routerlab.Kind, directors ...string) *bgpRouter {
 	w.Helper()
-	if err := kind.Available(); err != nil {
-		testenv.Missing(w, err.Error())
-	}
-	o := routerlab.Options{Kind: kind, Dir: filepath.Join(w.dir, "gw"), AS: 65000, GracefulRestart: true,
-		BFDMultiplier: 30}
+	o := routerlab.Options{Kind: kind, AS: 65000, GracefulRestart: true, BFDMultiplier: 30}
 	for _, d := range directors {
 		o.Neighbors = append(o.Neighbors,
 			routerlab.Neighbor{Addr: w.lab.Host(d).Addr(), AS: 65010, BFD: true, Password: "secret"})
 	}
-	r, gw := &bgpRouter{w: w}, w.lab.Host("gw")
-	err := gw.Do(func() (err error) { r.route, err = routerlab.Watch(routedVIP); return err })
-	if err == nil {
-		r.Router, err = routerlab.Start(w.ctx, routerlab.On(gw), o)
+	return w.startRouter("gw", o)
+}
+
+// startRouter starts a routing daemon on any host.
+func (w *world) startRouter(host string, o routerlab.Options) *bgpRouter {
+	w.Helper()
+	if err := o.Kind.Available(); err != nil {
+		testenv.Missing(w, err.Error())
 	}
-	if err != nil {
+	o.Dir = filepath.Join(w.dir, host+"-router")
+	r := &bgpRouter{w: w, route: w.watchRoute(host, routedVIP)}
+	var err error
+	if r.Router, err = routerlab.Start(w.ctx, routerlab.On(w.lab.Host(host)), o); err != nil {
 		w.Fatal(err)
 	}
 	w.Cleanup(func() {
-		if r.route.Close(); w.Failed() {
+		if w.Failed() {
 			w.Log(r.Log())
 		}
 	})
 	return r
+}
+
+func (w *world) watchRoute(host string, vip netip.Addr) (route *routerlab.Watcher) {
+	w.Helper()
+	if err := w.lab.Host(host).Do(func() (err error) { route, err = routerlab.Watch(vip); return err }); err != nil {
+		w.Fatal(err)
+	}
+	w.Cleanup(route.Close)
+	return route
 }
 
 // routesTo waits until the router sends routedVIP to exactly these directors.

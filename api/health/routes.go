@@ -38,6 +38,7 @@ type DirectorRoute struct {
 	Share *float64 `json:"share,omitempty"`
 
 	pending bool // not Routed, but about to be, or kept by the routers during a graceful restart
+	lost    bool // the director has lost a BGP or BFD session, which is a problem of its own
 }
 
 // Serves reports whether the routers have this route at its best preference.
@@ -130,7 +131,8 @@ func (s *Status) mergeRoutes(reports []Report) {
 				s.Routes = append(s.Routes, RouteLine{VIP: x.VIP, Instance: x.Instance})
 			}
 			d := DirectorRoute{Node: r.Member.Name, State: x.State, Since: x.Since, Announced: x.Announced,
-				Routed: directors.Routed(bgp, x), MED: x.MED, pending: routePending(r.Status, x)}
+				Routed: directors.Routed(bgp, x), MED: x.MED, pending: routePending(r.Status, x),
+				lost: slices.ContainsFunc(bgp.Sessions, func(x announce.Session) bool { return !x.Up || x.BFD == "down" })}
 			if x.Announced {
 				d.Packets = min(max(r.Status.VIPPackets[x.VIP.String()], 0), math.MaxFloat32)
 			}
@@ -150,7 +152,7 @@ func (s *Status) mergeRoutes(reports []Report) {
 func routePending(st *api.NodeStatus, r announce.RouteStatus) bool {
 	return r.State == announce.Active && slices.ContainsFunc(st.BGP.Sessions, func(x announce.Session) bool {
 		if x.Up {
-			return x.Error == ""
+			return x.Error == "" && x.Carries(r.VIP)
 		}
 		return x.Flaps == 0 && (r.Instance == "" || !knows(st, node.EventBGPDown, x.Neighbor.String()))
 	})
@@ -182,7 +184,8 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 		// A drain and a lost session have lines of their own.
 		impaired := l
 		impaired.Directors = slices.DeleteFunc(slices.Clone(l.Directors), func(d DirectorRoute) bool {
-			return d.Serves() || d.State == announce.Drained || d.State == announce.NoSession || l.Instance != ""
+			return d.Serves() || d.State == announce.Drained || d.State == announce.NoSession && d.lost ||
+				l.Instance != ""
 		})
 		if len(impaired.Directors) > 0 {
 			note(Degraded, node.EventRouteDemoted, "some directors have no active route: "+

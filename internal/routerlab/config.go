@@ -33,6 +33,8 @@ type Neighbor struct {
 	Password string
 	BFD      bool
 	Multihop bool
+	// OwnFamily limits the session to the routes of Addr's address family.
+	OwnFamily bool
 }
 
 var templates = map[Kind]*template.Template{
@@ -58,8 +60,11 @@ router bgp {{.AS}}
  {{if .Password}}neighbor {{.Addr}} password {{.Password}}{{end}}
  {{if .Multihop}}neighbor {{.Addr}} ebgp-multihop{{end}}
  {{if .BFD}}neighbor {{.Addr}} bfd profile lab{{end}}
+ address-family ipv4 unicast
+  {{if and .OwnFamily .Addr.Is6}}no {{end}}neighbor {{.Addr}} activate
+ exit-address-family
  address-family ipv6 unicast
-  neighbor {{.Addr}} activate
+  {{if and .OwnFamily .Addr.Is4}}no {{end}}neighbor {{.Addr}} activate
  exit-address-family
 {{end}}
 exit
@@ -86,8 +91,8 @@ protocol bgp n{{$i}} {
   {{if .Multihop}}multihop{{else}}direct{{end}};
   {{if .Password}}password "{{.Password}}";{{end}}
   {{if .BFD}}bfd on;{{end}}
-  ipv4 { import all; export none; };
-  ipv6 { import all; export none; };
+  {{if or .Addr.Is4 (not .OwnFamily)}}ipv4 { import all; export none; };{{end}}
+  {{if or .Addr.Is6 (not .OwnFamily)}}ipv6 { import all; export none; };{{end}}
 }
 {{end}}
 {{.Extra}}

@@ -136,7 +136,8 @@ func (a *Announcer) recover(list []RouteStatus) {
 		r.admitted = r.local && s.State != Starting && s.State != NoSession
 		a.sync.done = a.sync.done || r.admitted
 		if r.admitted || s.State == Active {
-			a.uplink = uplink{up: 1, downAt: a.now}
+			kept := sessionCount{up: 1, downAt: a.now}
+			a.uplink.of[anyFamily], a.uplink.of[familyOf(s.VIP)] = kept, kept
 		}
 		if s.Instance != "" && s.State == Active {
 			r.bid = s.MED
@@ -201,10 +202,10 @@ func (a *Announcer) run() {
 		a.nextPeriod = a.now + period
 	}
 	a.peers.expire(a.now)
-	a.uplink.update(a.now, a.cfg, len(a.peers) > 0)
+	a.uplink.update(a.now, a.cfg, a.peers)
 	a.updateSync(due)
 
-	report, draining := []byte{a.uplink.encode()}, false
+	report, draining := newReport(&a.uplink), false
 	for _, r := range a.routes {
 		was := r.RouteStatus
 		if a.decide(r); r.State != was.State || r.Announced != was.Announced {

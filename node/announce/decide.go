@@ -120,7 +120,7 @@ func (a *Announcer) state(r *route, h Health) State {
 	// traffic of the VIP's other services to the last one.
 	case behind && (r.State != Active && r.State != Drained || a.now >= r.equalAt+h.Skew):
 		return Degraded
-	case a.uplink.up == 0:
+	case a.uplink.up(r.VIP) == 0:
 		return NoSession
 		// Real servers return one by one. Until they have, this kernel hashes differently from the others.
 	case !r.admitted, h.Partial && r.State != Active && a.now < r.refilled:

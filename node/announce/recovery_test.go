@@ -64,3 +64,43 @@ func TestRestartingSpeakerReplacesNobody(t *testing.T) {
 	s.step(s.d1, session(false, 0))
 	s.after(tick, "active 100, drained 10100")
 }
+
+// dualStack is one session for each family.
+func dualStack(v4, v6 bool) Sessions {
+	return Sessions{[]Session{{Up: v4, NoIPv6: v4, Flaps: 1}, {Up: v6, NoIPv4: v6, Flaps: 1}}}
+}
+
+func TestIsolatedByFamily(t *testing.T) {
+	s := newSite(t, ownerConf)
+	s.step(s.d1, dualStack(false, true))
+	s.step(s.d2, dualStack(true, false))
+	if s.run(6 * time.Second); !s.d1.Isolated() || s.d2.Isolated() {
+		t.Error("only d1 lacks the session for the IPv4 VIP, and only d1 should be isolated")
+	}
+	s.step(s.d2, dualStack(false, true))
+	if s.run(time.Second); s.d1.Isolated() {
+		t.Error("d1 is isolated although nobody has an IPv4 session")
+	}
+}
+
+func TestOtherFamilyReplacesNobody(t *testing.T) {
+	s := newSite(t, activeConf)
+	s.step(s.d1, dualStack(true, false), Drain{true})
+	s.step(s.d2, dualStack(false, true))
+	s.stays(time.Minute, "drained 10100, no-session 20100")
+	s.step(s.d1, dualStack(true, true))
+	s.step(s.d2, dualStack(true, false))
+	s.after(10*time.Second, "drained, active 100")
+}
+
+// Release 25d85773 reports one number of sessions, and neither families nor real servers.
+func TestReportOfOlderRelease(t *testing.T) {
+	s := newSite(t, activeConf)
+	s.d1.cutOff = true
+	s.step(s.d1, Drain{true})
+	for range 10 {
+		s.step(s.d1, Heard{"old", appendEntry([]byte{0, 1}, testVIP, 2)})
+		s.run(time.Second)
+	}
+	s.after(0, "drained, active 100")
+}

@@ -31,7 +31,7 @@ func (s State) Reason() string {
 	case Starting:
 		return "is waiting for its first health checks or for connection sync"
 	case NoSession:
-		return "has no established BGP session"
+		return "has no established BGP session for the VIP"
 	case Degraded:
 		return "has too few healthy real servers for a service, while another director has enough"
 	case NoServers:
@@ -92,6 +92,17 @@ type Session struct {
 	GracefulRestart bool `json:"graceful_restart"`
 	// BFD is "up" or "down". It is empty without BFD, and until the state is known.
 	BFD string `json:"bfd,omitempty"`
+	// NoIPv4 and NoIPv6 say that an established session cannot carry that family's routes, because the
+	// router does not accept them or there is no next hop.
+	NoIPv4 bool `json:"no_ipv4,omitempty"`
+	NoIPv6 bool `json:"no_ipv6,omitempty"`
+}
+
+// Carries reports whether the session is established for the address family of a VIP.
+func (s Session) Carries(vip netip.Addr) bool { return s.carries(familyOf(vip)) }
+
+func (s Session) carries(f family) bool {
+	return s.Up && (f != ipv4 || !s.NoIPv4) && (f != ipv6 || !s.NoIPv6)
 }
 
 // Status is what a director reports about BGP. Sessions is empty with kernel_table.

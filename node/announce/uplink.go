@@ -8,18 +8,43 @@ import (
 	"quorate/config"
 )
 
+// family selects sessions by the routes that they carry. Dual-stack routers often have one session for each.
+type family int
+
+const (
+	anyFamily family = iota
+	ipv4
+	ipv6
+	families
+)
+
+func familyOf(vip netip.Addr) family {
+	if vip.Is4() {
+		return ipv4
+	}
+	return ipv6
+}
+
 // uplink tracks whether any router has this director's routes.
 type uplink struct {
 	sessions    []Session
+	bfdFailedAt map[netip.Addr]time.Duration // by neighbor, while its BFD session stays down
+	of          [families]sessionCount
+}
+
+// sessionCount tracks the sessions of one family.
+type sessionCount struct {
 	established int
 	up          int           // established, or its last value during a graceful restart
 	downAt      time.Duration // when established became 0
 	alone       bool          // up is 0, but another director has a session
 	aloneAt     time.Duration
 	othersUp    bool
-	othersAt    time.Duration                // when othersUp became false
-	bfdFailedAt map[netip.Addr]time.Duration // by neighbor, while its BFD session stays down
+	othersAt    time.Duration // when othersUp became false
 }
+
+// up counts the sessions over which routers have a VIP's route.
+func (u *uplink) up(vip netip.Addr) int { return u.of[familyOf(vip)].up }
 
 func (u *uplink) report(now time.Duration, list []Session) {
 	failedAt := map[netip.Addr]time.Duration{}
@@ -35,55 +60,72 @@ func (u *uplink) report(now time.Duration, list []Session) {
 	u.sessions, u.bfdFailedAt = list, failedAt
 }
 
-// count updates established, and reports whether a session was lost. A restarted bgp worker has no
-// sessions either, but it has not lost any.
-func (u *uplink) count(now, holdTime time.Duration) (lost bool) {
-	if u.established > 0 {
-		u.downAt = now
-	}
-	u.established = 0
+// count returns the established sessions of a family, and whether any session was lost. A restarted bgp
+// worker has no sessions either, but it has not lost any.
+func (u *uplink) count(now, holdTime time.Duration, f family) (established int, lost bool) {
 	for _, s := range u.sessions {
 		// The router drops the routes when BFD fails, long before the bgp worker's hold timer expires. If the
 		// session outlives that timer, the router has merely stopped using BFD.
 		at, failed := u.bfdFailedAt[s.Neighbor]
-		if failed = failed && now < at+holdTime+period; s.Up && !failed {
-			u.established++
+		if failed = failed && now < at+holdTime+period; s.carries(f) && !failed {
+			established++
 		}
 		lost = lost || failed || s.Flaps > 0
 	}
-	return lost
+	return established, lost
 }
 
-func (u *uplink) update(now time.Duration, cfg *config.BGP, othersUp bool) {
-	switch lost := u.count(now, cfg.HoldTime.V); {
-	case len(cfg.Neighbors) == 0: // the sessions belong to a routing daemon
-		*u = uplink{up: 1, established: 1}
-	case u.established > 0, lost, now >= u.downAt+max(cfg.GracefulRestart.V, 2*period):
-		u.up = u.established
+func (u *uplink) update(now time.Duration, cfg *config.BGP, others peers) {
+	for f := range families {
+		c := &u.of[f]
+		if c.established > 0 {
+			c.downAt = now
+		}
+		var lost bool
+		switch c.established, lost = u.count(now, cfg.HoldTime.V, f); {
+		case len(cfg.Neighbors) == 0: // the sessions belong to a routing daemon
+			*c, u.sessions = sessionCount{up: 1, established: 1}, nil
+		case c.established > 0, lost, now >= c.downAt+max(cfg.GracefulRestart.V, 2*period):
+			c.up = c.established
+		}
+		c.compare(now, others.connected(f))
 	}
-	if u.othersUp {
-		u.othersAt = now
+}
+
+// compare notes whether another director has a session.
+func (c *sessionCount) compare(now time.Duration, othersUp bool) {
+	if c.othersUp {
+		c.othersAt = now
 	}
-	u.othersUp = othersUp
+	c.othersUp = othersUp
 	// After a stall, the reports expire before the queued ones are read. That must not end the isolation.
-	if alone := u.up == 0 && (othersUp || u.alone && now < u.othersAt+period/2); alone != u.alone {
-		u.alone, u.aloneAt = alone, now
+	if alone := c.up == 0 && (othersUp || c.alone && now < c.othersAt+period/2); alone != c.alone {
+		c.alone, c.aloneAt = alone, now
 	}
 }
 
 // encode returns the number of sessions for a report.
-func (u *uplink) encode() byte {
-	if u.up > u.established {
-		return byte(u.up) | unconfirmed
+func (c *sessionCount) encode() byte {
+	if c.up > c.established {
+		return byte(c.up) | unconfirmed
 	}
-	return byte(u.up)
+	return byte(c.up)
 }
 
 // isolatedAfter allows for the order in which sessions return after a router has restarted.
 const isolatedAfter = 5 * time.Second
 
-// Isolated reports whether this director has had no session for some time, although another one has.
-func (a *Announcer) Isolated() bool { return a.uplink.alone && a.now >= a.uplink.aloneAt+isolatedAfter }
+// Isolated reports whether IsolatedFor holds for any VIP of the bgp block.
+func (a *Announcer) Isolated() bool {
+	return slices.ContainsFunc(a.routes, func(r *route) bool { return a.IsolatedFor(r.VIP) })
+}
+
+// IsolatedFor reports whether this director has had no session for a VIP's address family for some time,
+// although another director has one.
+func (a *Announcer) IsolatedFor(vip netip.Addr) bool {
+	c := a.uplink.of[familyOf(vip)]
+	return c.alone && a.now >= c.aloneAt+isolatedAfter
+}
 
 // syncState tracks whether the kernel has the other directors' connections.
 type syncState struct {
@@ -98,7 +140,7 @@ func (s syncState) id() uint64 { return uint64(s.askedAt) + 1 }
 func (a *Announcer) updateSync(repeat bool) {
 	s := &a.sync
 	switch {
-	case a.uplink.up == 0:
+	case a.uplink.of[anyFamily].up == 0:
 		*s = syncState{}
 	case s.done || len(a.health) == 0:
 	case !s.asking:

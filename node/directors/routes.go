@@ -28,17 +28,34 @@ func Connected(s *announce.Status) bool {
 	return s != nil && (len(s.Sessions) == 0 || Established(s) > 0)
 }
 
+// sessionsFor counts the sessions that can carry a VIP's route. s may be nil.
+func sessionsFor(s *announce.Status, vip netip.Addr) (n int) {
+	if s != nil {
+		for _, x := range s.Sessions {
+			if x.Carries(vip) {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// connectedFor is Connected for the address family of a VIP.
+func connectedFor(s *announce.Status, vip netip.Addr) bool {
+	return s != nil && (len(s.Sessions) == 0 || sessionsFor(s, vip) > 0)
+}
+
 // Routed reports whether a router has been sent r, which is one of the routes of s.
 func Routed(s *announce.Status, r announce.RouteStatus) bool {
 	return r.Announced && (len(s.Sessions) == 0 ||
 		slices.ContainsFunc(s.Sessions, func(x announce.Session) bool { return carries(s, x, r.VIP) }))
 }
 
-// carries reports whether a session has sent the routes of a VIP's address family. An established session
-// with an error lacks one family, and Sent shows which. In a tie, it is taken to have the neighbor's own.
+// carries reports whether a session has sent the routes of a VIP's address family. Older releases report
+// a missing family only as an error, and Sent shows which. In a tie, the session has the neighbor's own.
 func carries(s *announce.Status, x announce.Session, vip netip.Addr) bool {
-	if !x.Up || x.Sent == 0 || x.Error == "" {
-		return x.Up && x.Sent > 0
+	if !x.Up || x.Sent == 0 || x.Error == "" || x.NoIPv4 || x.NoIPv6 {
+		return x.Carries(vip) && x.Sent > 0
 	}
 	same, other := 0, 0
 	for _, r := range s.Routes {
@@ -109,7 +126,7 @@ func (d All) substitutes(from One, vip netip.Addr) (names, reasons []string) {
 			reasons = append(reasons, x.Name+" is drained") // its route may not show that yet
 		case r.State != announce.Active:
 			reasons = append(reasons, x.Name+" "+r.State.Reason())
-		case Established(x.BGP) < Established(from.BGP):
+		case sessionsFor(x.BGP, vip) < sessionsFor(from.BGP, vip):
 			reasons = append(reasons, x.Name+" has fewer established BGP sessions, so some routers may "+
 				"have no route through it")
 		case !Routed(x.BGP, r):
@@ -143,7 +160,7 @@ func (d All) checkSessions(moves []Move, alternative string) error {
 	for _, m := range moves {
 		if d.LosesRoute(m) {
 			return refuse("repair the BGP session (see clusterctl status). Alternatively, "+alternative,
-				"%s would move to %s, which has no established BGP session", m.Instance, m.To)
+				"%s would move to %s, which has no established BGP session for its VIPs", m.Instance, m.To)
 		}
 	}
 	return nil
@@ -154,13 +171,15 @@ func (d All) checkSessions(moves []Move, alternative string) error {
 func (d All) LosesRoute(m Move) bool {
 	from, _ := d.director(m.From)
 	to, _ := d.director(m.To)
-	return (from.BGP == nil || Connected(from.BGP)) && !Connected(to.BGP) &&
-		slices.ContainsFunc(routes(to.BGP), func(r announce.RouteStatus) bool { return r.Instance == m.Instance })
+	return slices.ContainsFunc(routes(to.BGP), func(r announce.RouteStatus) bool {
+		return r.Instance == m.Instance && (from.BGP == nil || connectedFor(from.BGP, r.VIP)) &&
+			!connectedFor(to.BGP, r.VIP)
+	})
 }
 
 // RouteWarning describes Move.LosesRoute.
 func (m Move) RouteWarning() string {
-	return fmt.Sprintf("warning: %s has no established BGP session, so routers get no route for %s", m.To, m.Instance)
+	return fmt.Sprintf("warning: %s has no established BGP session for %s, so routers get no route", m.To, m.Instance)
 }
 
 func (d All) activeActive(vip netip.Addr) bool {

@@ -88,7 +88,7 @@ func TestMoveToDirectorWithoutSession(t *testing.T) {
 		return x
 	}
 	for owner, want := range map[string]string{
-		"active +1": "VI_1 would move to d2, which has no established BGP session",
+		"active +1": "VI_1 would move to d2, which has no established BGP session for its VIPs",
 		"active -1": "<nil>", // there is no route to lose
 	} {
 		d := All{List: []One{director("d1", "MASTER", owner), director("d2", "BACKUP", "standby -1")}}
@@ -110,5 +110,17 @@ func TestSessionWithoutIPv6(t *testing.T) {
 				t.Errorf("%v of %d routes: routed is %v", r.VIP, len(s.Routes), got)
 			}
 		}
+	}
+}
+
+func TestMoveToDirectorWithoutTheFamily(t *testing.T) {
+	d := All{List: []One{{Name: "d1", BGP: bgpOf("active +1")}, {Name: "d2", BGP: bgpOf("standby +1")}}}
+	d.List[1].BGP.Routes[0].Instance = "VI_1"
+	move, session := Move{Instance: "VI_1", From: "d1", To: "d2"}, &d.List[1].BGP.Sessions[0]
+	if session.NoIPv6 = true; d.LosesRoute(move) {
+		t.Error("an IPv4 VIP needs no IPv6 session")
+	}
+	if session.NoIPv4, session.NoIPv6 = true, false; !d.LosesRoute(move) {
+		t.Error("an IPv6 session counts for an IPv4 VIP")
 	}
 }

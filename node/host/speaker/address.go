@@ -50,9 +50,6 @@ func nextHop(plan announce.Plan, f bgp.Family, local, current netip.Addr) netip.
 	if familyOf(local) == f && local.Zone() == "" {
 		return local
 	}
-	if !slices.ContainsFunc(plan.Routes, func(r announce.Route) bool { return familyOf(r.VIP) == f }) {
-		return current
-	}
 	switch own, err := ownAddresses(local, f, plan); {
 	case err != nil, slices.Contains(own, current): // the next plan tries again
 		return current

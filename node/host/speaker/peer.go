@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
+
 	"quorate/node/announce"
 )
 
@@ -104,6 +106,7 @@ func (p *peer) run(ctx context.Context) {
 				s.Flaps++
 			}
 			s.Up, s.Sent, s.GracefulRestart = false, 0, false
+			s.NoIPv4, s.NoIPv6 = false, false
 			s.Error, s.Todo = p.explain(cause)
 		})
 		if time.Since(began) > stableAfter {
@@ -156,6 +159,7 @@ func (p *peer) serve(ctx context.Context, e *engine) error {
 		p.update(func(s *announce.Session) {
 			sent, problem := e.coverage(p.plan)
 			s.Up, s.Sent, s.GracefulRestart = true, sent, e.graceful()
+			s.NoIPv4, s.NoIPv6 = e.lacks(bgp.RF_IPv4_UC), e.lacks(bgp.RF_IPv6_UC)
 			s.Ignored += e.wire.ignored.Swap(0)
 			s.Error, s.Todo = p.explain(problem)
 		})

@@ -55,6 +55,11 @@ func (e *engine) load(plan announce.Plan) error {
 	return err
 }
 
+// lacks reports whether the session cannot carry a family's routes, whether or not there are any.
+func (e *engine) lacks(f bgp.Family) bool {
+	return !slices.Contains(e.router.families, f) || !e.nextHops[f].IsValid()
+}
+
 // coverage counts the routes that the router gets, and says why it does not get the others.
 func (e *engine) coverage(plan announce.Plan) (sent int, err error) {
 	for _, r := range plan.Routes {

@@ -162,5 +162,13 @@ func (w *worker) report(checker *supervisor.Conn) {
 	for _, p := range w.peers {
 		status.Sessions = append(status.Sessions, p.session())
 	}
+	for i, s := range status.Sessions {
+		// With one session for each family, neither lacks anything.
+		if s.Carries(s.Neighbor) && slices.ContainsFunc(status.Sessions, func(o announce.Session) bool {
+			return o.Neighbor.Is4() != s.Neighbor.Is4() && o.Carries(o.Neighbor)
+		}) {
+			status.Sessions[i].Error, status.Sessions[i].Todo = "", ""
+		}
+	}
 	_ = checker.Send(supervisor.Message{Kind: supervisor.KindSessions, PID: os.Getpid(), BGP: &status})
 }

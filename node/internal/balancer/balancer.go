@@ -135,7 +135,7 @@ func (s *Services) settle(now time.Duration) {
 	s.table.Tick(now, len(s.pools.changed) > 0)
 	s.checks.publish()
 	s.routing.update(s.table, &s.checks.peers)
-	s.tracking.update(&s.out, &s.checks.peers, s.routing.machine.Isolated())
+	s.tracking.update(&s.out, &s.checks.peers, &s.routing.machine)
 	if s.configured {
 		s.connSync.update(&s.out, s.table, s.checks.peers.members.Names, s.services)
 	}

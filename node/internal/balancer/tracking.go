@@ -1,9 +1,11 @@
 package balancer
 
 import (
+	"net/netip"
 	"slices"
 
 	"quorate/config"
+	"quorate/node/announce"
 	"quorate/node/internal/event"
 )
 
@@ -31,12 +33,18 @@ func (t *tracking) configure(c *config.Config, services []*service) {
 	}
 }
 
-func (t *tracking) update(out *outbox, p *peers, isolated bool) {
+func (t *tracking) update(out *outbox, p *peers, routes *announce.Announcer) {
 	for k, state := range each(t.states) {
 		voting := p.enabled && p.alive(out.now) > 1
 		ok := !slices.ContainsFunc(t.services[k], func(v *service) bool { return v.unreachable(voting) })
-		if state.Service == config.TrackBGP && len(t.services[k]) == 0 {
-			ok = !isolated
+		switch {
+		case len(t.services[k]) > 0:
+		case state.Service == config.TrackBGP:
+			ok = !routes.Isolated()
+		case state.Service == event.TrackBGP4:
+			ok = !routes.IsolatedFor(netip.IPv4Unspecified())
+		case state.Service == event.TrackBGP6:
+			ok = !routes.IsolatedFor(netip.IPv6Unspecified())
 		}
 		state.OK, t.changed = ok, t.changed || ok != state.OK
 	}

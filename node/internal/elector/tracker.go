@@ -18,6 +18,8 @@ type tracker struct {
 	reverse bool
 	same    any // if equal after a reload, the verdict is kept, as in keepalived
 
+	services map[string][]config.Track // of a track_service: event.ServiceTracks
+
 	judged  bool           // a result has decided the verdict, or confirmed that of init_fail
 	script  *config.Script // nil for other kinds
 	running bool
@@ -59,11 +61,12 @@ func (e *Elector) configureTrackers(c *config.Config) {
 			used[named{kind, t.Name}] = true
 		}
 	}
+	services := event.ServiceTracks(c)
 	for _, i := range c.Instances {
 		use(vrrp.TrackScript, i.TrackScripts)
 		use(vrrp.TrackFile, i.TrackFiles)
 		use(vrrp.TrackProcess, i.TrackProcesses)
-		use(vrrp.TrackService, i.TrackServices)
+		use(vrrp.TrackService, services[i.Name])
 	}
 	for _, g := range c.SyncGroups {
 		use(vrrp.TrackScript, g.TrackScripts)
@@ -119,7 +122,8 @@ func (e *Elector) configureTrackers(c *config.Config) {
 	}
 	watch.Services = event.TrackedServices(c)
 	for _, name := range watch.Services {
-		add(vrrp.TrackerConfig{Kind: vrrp.TrackService, Name: name}, &tracker{weight: config.ServiceWeight})
+		add(vrrp.TrackerConfig{Kind: vrrp.TrackService, Name: name},
+			&tracker{weight: config.ServiceWeight, services: services})
 	}
 	watch.BFDs = c.BFDs
 	for _, b := range c.BFDs { // even if no instance tracks it, a dead neighbour is reported
@@ -266,7 +270,9 @@ func (i *instance) tracks(e *Elector) []vrrp.Tracked {
 	add(vrrp.TrackScript, i.cfg.TrackScripts)
 	add(vrrp.TrackFile, i.cfg.TrackFiles)
 	add(vrrp.TrackProcess, i.cfg.TrackProcesses)
-	add(vrrp.TrackService, i.cfg.TrackServices)
+	if k := slices.IndexFunc(e.trackers, func(t *tracker) bool { return t.services != nil }); k >= 0 {
+		add(vrrp.TrackService, e.trackers[k].services[i.cfg.Name])
+	}
 	add(vrrp.TrackBFD, i.cfg.TrackBFDs)
 	links(i.cfg.WeightedIfaces)
 	if i.group == nil {

@@ -82,10 +82,44 @@ func ReachedOutcome(r Reached) string {
 	return "unreachable from this director"
 }
 
-// TrackedServices returns the services that instances track, each once.
-func TrackedServices(c *config.Config) (names []string) {
+// Trackers that stand in for config.TrackBGP if the bgp block announces VIPs of both address families.
+const (
+	TrackBGP4 = config.TrackBGP + " (IPv4)"
+	TrackBGP6 = config.TrackBGP + " (IPv6)"
+)
+
+// ServiceTracks returns the track_service lines of each instance. An instance whose announced VIPs are of one
+// address family tracks only that family's BGP sessions.
+func ServiceTracks(c *config.Config) map[string][]config.Track {
+	type families struct{ v4, v6 bool }
+	var all families
+	of := map[string]families{}
+	for _, r := range c.BGPRoutes() {
+		f := of[r.Instance]
+		of[r.Instance] = families{f.v4 || r.VIP.Is4(), f.v6 || r.VIP.Is6()}
+		all = families{all.v4 || r.VIP.Is4(), all.v6 || r.VIP.Is6()}
+	}
+	split := all.v4 && all.v6 &&
+		!slices.ContainsFunc(c.ServerGroups, func(g *config.ServerGroup) bool { return g.Name == config.TrackBGP })
+	tracks := map[string][]config.Track{}
 	for _, i := range c.Instances {
 		for _, t := range i.TrackServices {
+			if f := of[i.Name]; split && t.Name == config.TrackBGP && f.v4 != f.v6 {
+				if t.Name = TrackBGP6; f.v4 {
+					t.Name = TrackBGP4
+				}
+			}
+			tracks[i.Name] = append(tracks[i.Name], t)
+		}
+	}
+	return tracks
+}
+
+// TrackedServices returns the services that instances track, each once.
+func TrackedServices(c *config.Config) (names []string) {
+	tracks := ServiceTracks(c)
+	for _, i := range c.Instances {
+		for _, t := range tracks[i.Name] {
 			if !slices.Contains(names, t.Name) {
 				names = append(names, t.Name)
 			}
