@@ -47,6 +47,8 @@ func (s *Server) routes() []httpapi.Route {
 		route("POST /api/v1/real-servers/remove", api.Operator, httpreq.JSON(s.configs.HandleRemoveServer)),
 		route("POST /api/v1/orders", api.Operator, httpreq.JSON(s.overrides.HandleServer)),
 		route("POST /api/v1/moves", api.Operator, httpreq.JSON(s.overrides.HandleMove)),
+		route("GET /api/v1/variables", api.Viewer, s.variables.HandleList),
+		route("POST /api/v1/variables", api.Operator, httpreq.JSON(s.variables.HandleSet)),
 		route("GET /api/v1/local", api.Viewer, s.overrides.HandleLocal),
 		route("POST /api/v1/local/config", api.Operator, httpreq.JSON(s.configs.HandlePushLocal)),
 		route("POST /api/v1/local/adopt", api.Operator, s.overrides.HandleAdopt),

@@ -29,6 +29,7 @@ import (
 	"quorate/agent/internal/peers"
 	"quorate/agent/internal/storeadmin"
 	"quorate/agent/internal/traffic"
+	"quorate/agent/internal/variables"
 	"quorate/agent/internal/workers"
 	"quorate/agent/leases"
 	"quorate/agent/messenger"
@@ -105,6 +106,7 @@ type Server struct {
 	inspect    *inspect.Service
 	notifier   *notifier.Service
 	traffic    *traffic.Service
+	variables  *variables.Service
 
 	keys    advertkeys.Keeper
 	leader  *leader.Duties
@@ -176,6 +178,7 @@ func newServer(cfg Config) (*Server, error) {
 	s.configs.Pushes = &push.Director{Fleet: s.fleet, Renderer: renderer, Log: self.Log, Check: s.configs.Check,
 		Follow: s.follower.Step, Store: func() (cluster.Store, error) { return store.Get() }}
 	s.configs.Pushes.Open(self.Dir)
+	s.variables = &variables.Service{Store: store, Pushes: s.configs.Pushes}
 	s.api.SetRoutes(s.restrict(s.routes()))
 	if cfg.built != nil {
 		cfg.built(s)

@@ -37,7 +37,7 @@ func (a *Standalone) identity(dir string) (id *identity.Identity, err error) {
 
 // clusterOnly are the GET requests that make no sense without a cluster. All other methods are refused too.
 var clusterOnly = []string{"flows", "node/flows", "generations", "generations/{n}", "history", "local", "tokens",
-	"users", "snapshot", "store", "node/witness", "node/flush", "GET /metrics/{file}"}
+	"users", "variables", "snapshot", "store", "node/witness", "node/flush", "GET /metrics/{file}"}
 
 // restrict makes the routes that need a cluster explain that.
 func (s *Server) restrict(routes []httpapi.Route) []httpapi.Route {

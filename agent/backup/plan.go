@@ -70,6 +70,7 @@ var categories = []category{
 		"not needed, because all dashboard sessions end with the old cluster"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
 		"the new cluster generates new keys, in case the old hosts are compromised"},
+	{rules.KeyVariables, "variables", "variables", false, "their values may be outdated; set them again"},
 	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire new leases"},
 	{flows.KeyGroup, "sync_group", "connection sync group", false, "the new directors start connection " +
 		"sync from scratch"},

@@ -127,6 +127,8 @@ func (w write) check(op cluster.Op) error {
 		return w.orders(op.Value)
 	case op.Key == cluster.KeyVIPOrders && ruled(w.p.State) >= 2:
 		return w.vipOrders(op.Value)
+	case op.Key == KeyVariables && ruled(w.p.State) >= NewFeatures:
+		return variables(op.Value)
 	case op.Key == cluster.KeyKeep && ruled(w.p.State) >= 2:
 		var k cluster.Keep
 		if err := json.Unmarshal(op.Value, &k); err != nil {

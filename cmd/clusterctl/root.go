@@ -17,6 +17,7 @@ import (
 	"quorate/cmd/clusterctl/internal/pushcmd"
 	"quorate/cmd/clusterctl/internal/servercmd"
 	"quorate/cmd/clusterctl/internal/statuscmd"
+	"quorate/cmd/clusterctl/internal/varcmd"
 	"quorate/internal/buildinfo"
 	"quorate/internal/console"
 	"quorate/internal/manpage"
@@ -41,7 +42,7 @@ func newRoot(c *cli.Session) *cobra.Command {
 		"events": "jsonl", "services": "wide"})
 	c.AddFlags(root)
 	c.WrapExcept(root, "get", "diff", "fmt", "render", "import", "prometheus", "lsp", "man",
-		"top", "vrrp", "demo", "sim", "completion", cobra.ShellCompRequestCmd)
+		"var", "top", "vrrp", "demo", "sim", "completion", cobra.ShellCompRequestCmd)
 	groups := []struct {
 		id, title string
 		cmds      []*cobra.Command
@@ -53,7 +54,7 @@ func newRoot(c *cli.Session) *cobra.Command {
 			statuscmd.Wait(c), statuscmd.Audit(c), pushcmd.History(c), configcmd.Get(c),
 			lab.Command("vrrp", "analyze VRRP traffic")}},
 		{"change", "Change", []*cobra.Command{pushcmd.Edit(c), pushcmd.Confirm(c), overridecmd.Failover(c),
-			pushcmd.Local(c), pushcmd.VRID(c)}},
+			pushcmd.Local(c), pushcmd.VRID(c), varcmd.Var(c)}},
 		{"check", "Files and diagnostics", []*cobra.Command{diagcmd.Debug(c, newRoot), diagcmd.Notify(c),
 			diagcmd.Probe(c), diagcmd.Genhash(c), configcmd.Render(c), configcmd.Fmt(c), configcmd.Diff(c),
 			configcmd.Import(c), configcmd.LSP(c)}},

@@ -15,6 +15,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/rules"
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/api/health"
@@ -69,9 +70,13 @@ func (s *Service) HandleRecover(r *http.Request) (any, error) {
 	if st, err = s.Store.WaitReady(ctx, func(st storage.Store) bool { return st.Status().HasQuorum }); err != nil {
 		return nil, err
 	}
+	ops := []cluster.Op{{Key: identity.KeyRecovered, Value: cluster.JSON(rec)}}
+	// This member may have missed the last write of a variable, and scripts trust what they read.
+	if rules.Understood(st, rules.NewFeatures, "variables") == nil {
+		ops = append(ops, cluster.Op{Key: rules.KeyVariables})
+	}
 	// The tokens name the lost members, which would admit a new host to the old cluster.
-	if err := localstore.RevokeTokens(r.Context(), st, cluster.Op{Key: identity.KeyRecovered,
-		Value: cluster.JSON(rec)}); err != nil {
+	if err := localstore.RevokeTokens(r.Context(), st, ops...); err != nil {
 		return nil, api.Errorf(api.AsError(err).Code,
 			"the cluster was recovered, but its join tokens could not be revoked: %v", err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")

@@ -18,10 +18,10 @@ func Recover(c *cli.Session) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{Use: "recover --lost NAME,…",
 		Short: "rebuild the cluster from one surviving director", Args: console.NoArgs,
-		Long: `Make this director the only member of the cluster, keeping all of its data.
-This restores cluster quorum, so that you can push again. Use this command only
-if the other directors will never return. VIPs, health checks and IPVS are not
-affected.
+		Long: `Make this director the only member of the cluster, keeping all of its data
+except variables, which may be outdated. This restores cluster quorum, so that
+you can push again. Use this command only if the other directors will never
+return. VIPs, health checks and IPVS are not affected.
 
 Run recover on one director only, then join the other hosts again.
 
