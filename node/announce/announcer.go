@@ -29,6 +29,7 @@ type Announcer struct {
 	uplink     uplink
 	sync       syncState
 	peers      peers
+	others     []string
 
 	applied   Apply
 	published []byte // without the sequence number
@@ -44,9 +45,14 @@ type route struct {
 	packets  uint64
 	bid      uint32                   // the MED with which a new owner outbids its predecessors; 0: none
 	rivals   map[uint32]time.Duration // when other owners last reported each MED
+	// With kernel_table, a dead owner's route never expires. left has the MED of each director that has not
+	// reported a withdrawal.
+	left      map[string]uint32
+	succeeded bool // it became the owner after a long time as a backup, so there was a predecessor
 
 	addedAt   time.Duration
 	bidAt     time.Duration
+	rivalAt   time.Duration // the last time that routers may have had another owner's route
 	refilled  time.Duration // until then, real servers may still be returning after NoServers
 	demotedAt time.Duration
 	trafficAt time.Duration // packets last changed
@@ -81,6 +87,8 @@ func (a *Announcer) Step(now time.Duration, ev Event) {
 		a.count(ev.Counts)
 	case Heard:
 		a.peers.hear(now, ev)
+	case Directors:
+		a.others = ev.Others
 	case Stop:
 		a.stopped = true
 	}
@@ -140,7 +148,7 @@ func (a *Announcer) recover(list []RouteStatus) {
 			a.uplink.of[anyFamily], a.uplink.of[familyOf(s.VIP)] = kept, kept
 		}
 		if s.Instance != "" && s.State == Active {
-			r.bid = s.MED
+			r.bid, r.left[forgotten], r.succeeded = s.MED, s.MED+1, true
 		}
 		a.routes = append(a.routes, r)
 	}
@@ -150,7 +158,7 @@ func (a *Announcer) recover(list []RouteStatus) {
 func (a *Announcer) newRoute(s RouteStatus) *route {
 	s.SinceAt = a.now
 	return &route{RouteStatus: s, addedAt: a.now, bidAt: a.now, demotedAt: a.now, trafficAt: a.now, equalAt: a.now,
-		rivals: map[uint32]time.Duration{}}
+		rivals: map[uint32]time.Duration{}, left: map[string]uint32{}}
 }
 
 func (a *Announcer) configure(c *config.Config) {

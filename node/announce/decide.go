@@ -30,7 +30,7 @@ func (a *Announcer) decide(r *route) {
 	switch r.MED = uint32(a.cfg.MED.V) + r.State.penalty(); {
 	case !r.Announced:
 		r.MED = 0
-	case r.Instance != "" && r.State == Active && r.bid > 0 && a.now < r.bidAt+a.staleFor():
+	case r.bid > 0 && r.Instance != "" && r.State == Active:
 		r.MED = min(r.MED, r.bid)
 	}
 }
@@ -48,6 +48,9 @@ func (a *Announcer) lowestMED(r *route) uint32 {
 		}
 	}
 	lowest := uint32(a.cfg.MED.V)
+	for _, med := range r.left {
+		lowest = min(lowest, med)
+	}
 	for med, at := range r.rivals {
 		if a.now >= at+a.staleFor() {
 			delete(r.rivals, med)
@@ -60,13 +63,15 @@ func (a *Announcer) lowestMED(r *route) uint32 {
 
 // decideOwned handles a VIP of a vrrp_instance.
 func (a *Announcer) decideOwned(r *route) {
+	a.trackKernelRoutes(r)
 	switch lowest := a.lowestMED(r); {
 	case a.owned == nil:
 		return
 	case a.owned[r.VIP]:
 		if r.State != Active {
-			r.bid, r.bidAt = max(lowest, 2)-1, a.now
+			a.openBid(r, lowest)
 		}
+		a.reviewBid(r, lowest)
 		r.State = Active
 	case r.State == Active:
 		r.State = Leaving

@@ -15,6 +15,5 @@
 // Read state.go first, then decide.go.
 //
 // A director becomes degraded once another has had more working services on the VIP for delay_loop plus
-// 5 s. A new owner temporarily lowers its MED to beat a dead owner's stale route; a standalone director
-// lowers it by 1.
+// 5 s. A new owner lowers its MED for as long as routers may have a previous owner's route (bid.go).
 package announce

@@ -34,6 +34,8 @@ type (
 		Director string
 		Data     []byte
 	}
+	// Directors lists the cluster's other directors, whether or not they run.
+	Directors struct{ Others []string }
 	// Stop withdraws all routes for good. The host keeps accepting packets that are still under way.
 	Stop struct{}
 	// Tick says that time has passed.
@@ -95,6 +97,7 @@ func (Sessions) event()   {}
 func (Synced) event()     {}
 func (Packets) event()    {}
 func (Heard) event()      {}
+func (Directors) event()  {}
 func (Stop) event()       {}
 func (Tick) event()       {}
 

@@ -87,6 +87,8 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.checks.sessionChanged(s.services, ev)
 	case event.Members:
 		s.checks.setMembers(s.services, ev)
+		s.routing.step(announce.Directors{
+			Others: slices.DeleteFunc(slices.Clone(ev.Names), func(name string) bool { return name == ev.Self })})
 	case event.Published:
 		if ev.Topic == announce.Topic {
 			s.routing.step(announce.Heard{Director: ev.Member, Data: ev.Data})
