@@ -42,6 +42,7 @@ type Sessions struct {
 	list      map[string]*config.BFD
 	bgp       map[string]bool // the names of those that are reported with their BGP session
 	listeners map[listener]*net.UDPConn
+	needed    map[listener]bool // open or not
 	senders   map[string]*net.UDPConn
 	buf       [1500]byte
 	control   [128]byte
@@ -59,6 +60,15 @@ const (
 
 // listener is what a socket takes.
 type listener struct{ six, multihop bool }
+
+func listenerOf(b *config.BFD) listener { return listener{b.Neighbor.V.Is6(), b.Multihop.V} }
+
+func (l listener) String() string {
+	if l.six {
+		return fmt.Sprintf("BFD on UDP port %d (IPv6)", l.port())
+	}
+	return fmt.Sprintf("BFD on UDP port %d", l.port())
+}
 
 func (l listener) port() int {
 	if l.multihop {
@@ -210,8 +220,14 @@ func (s *Sessions) listen() bool {
 	defer s.mu.Unlock()
 	need := map[listener]bool{}
 	for _, b := range s.list {
-		need[listener{b.Neighbor.V.Is6(), b.Multihop.V}] = true
+		need[listenerOf(b)] = true
 	}
+	for l := range s.needed {
+		if !need[l] {
+			s.trouble(l.String(), nil)
+		}
+	}
+	s.needed = need
 	for l, c := range s.listeners {
 		if !need[l] {
 			go func() { _ = c.Close() }() // as in close
@@ -224,7 +240,7 @@ func (s *Sessions) listen() bool {
 			continue
 		}
 		c, err := l.open()
-		s.trouble(fmt.Sprintf("BFD on UDP port %d", l.port()), err)
+		s.trouble(l.String(), err)
 		if err != nil {
 			well = false
 			continue
@@ -247,6 +263,10 @@ func (l listener) open() (*net.UDPConn, error) {
 		return option(c, unix.IPPROTO_IP, unix.IP_RECVTTL, 1)
 	}}
 	c, err := cfg.ListenPacket(context.Background(), network, fmt.Sprintf(":%d", l.port()))
+	if errors.Is(err, unix.EADDRINUSE) {
+		return nil, fmt.Errorf("%w; clusterd sends no BFD packets until the port is free. If FRR or BIRD has it, "+
+			"let that daemon run BFD, and announce VIPs with kernel_table", err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -365,6 +385,11 @@ func (s *Sessions) step(ev bfd.Event) {
 func (s *Sessions) send(a bfd.Send) {
 	c, err := s.senders[a.Session], error(nil)
 	if b := s.list[a.Session]; c == nil && b != nil {
+		// Without the port, the session cannot come up. Its packets would only end the session that the port's
+		// owner has with the same neighbor.
+		if s.listeners[listenerOf(b)] == nil {
+			return
+		}
 		if c, err = dial(b); err == nil {
 			s.senders[a.Session] = c
 		}
@@ -394,7 +419,7 @@ func dial(b *config.BFD) (c *net.UDPConn, err error) {
 	for range 20 { // the port may be taken
 		port := bfd.FirstSourcePort + rand.IntN(bfd.LastSourcePort-bfd.FirstSourcePort+1)
 		d.LocalAddr = &net.UDPAddr{IP: b.Source.V.AsSlice(), Port: port}
-		to := netip.AddrPortFrom(b.Neighbor.V, uint16(listener{multihop: b.Multihop.V}.port()))
+		to := netip.AddrPortFrom(b.Neighbor.V, uint16(listenerOf(b).port()))
 		var conn net.Conn
 		conn, err = d.Dial("udp", to.String())
 		if err == nil {
