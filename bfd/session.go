@@ -23,6 +23,9 @@ type Config struct {
 	// Restart, if set, lets the session survive a restart of this process: see ExpectRestart, for which it is
 	// the tolerated pause. An unexpected restart must be over within the usual detection time.
 	Restart time.Duration
+	// Independent sets the C bit. A router then takes the session's failure for that of the host, and not for a
+	// graceful restart of its routing protocol (RFC 5882 4.3).
+	Independent bool
 }
 
 // grace is how many idle intervals a session has to come up before it is said to be down, when it is
@@ -101,8 +104,12 @@ func (s *session) detection() time.Duration {
 
 func (s *session) packet() Packet {
 	tx, rx := s.wanted()
-	return Packet{State: s.state, Diag: s.diag, Multiplier: s.cfg.Multiplier, My: s.my, Your: s.remote.My,
+	p := Packet{State: s.state, Diag: s.diag, Multiplier: s.cfg.Multiplier, My: s.my, Your: s.remote.My,
 		MinTx: tx, MinRx: rx}
+	if s.cfg.Independent {
+		p.Flags = Independent
+	}
+	return p
 }
 
 // send transmits a packet now. What is not an answer is a periodic one, and the next comes one

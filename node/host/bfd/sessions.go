@@ -172,6 +172,7 @@ func (s *Sessions) use(r request) {
 	for _, b := range r.bgp {
 		c := sessionOf(b)
 		s.list[b.Name], s.bgp[b.Name], c.Restart = b, true, r.restart
+		c.Independent = true // BFD outlives the bgp worker, and an upgrade
 		ev.Sessions = append(ev.Sessions, c)
 	}
 	for _, b := range r.instances {
