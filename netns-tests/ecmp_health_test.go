@@ -23,11 +23,22 @@ func TestECMPHealth(t *testing.T) {
 	for _, router := range routers {
 		ecmpCase{"cuts", router, 3, []demo.Service{ecmpDR}}.run(t, func(l *ecmpLab) {
 			l.start("")
+			l.loseOneServer()
 			conns := l.openSynced()
 			l.loseServers(conns)
 			l.losePeers(conns)
 		})
 	}
+}
+
+// loseOneServer cuts one director off from one of the real servers.
+func (l *ecmpLab) loseOneServer() {
+	repair := l.cut("d1", ecmpDR.Server(1))
+	l.routedWithout("d1")
+	l.reaches("d1", announce.Partial, false)
+	repair()
+	l.poolHas(4)
+	l.allRouted()
 }
 
 // loseServers cuts first one director off from the real servers, and then all.

@@ -42,6 +42,7 @@ type route struct {
 	RouteStatus
 	admitted bool // it has finished Starting
 	local    bool // the host should accept its packets
+	reach    reach
 	packets  uint64
 	bid      uint32                   // the MED with which a new owner outbids its predecessors; 0: none
 	rivals   map[uint32]time.Duration // when other owners last reported each MED
@@ -141,6 +142,7 @@ func (a *Announcer) recover(list []RouteStatus) {
 	for _, s := range list {
 		r := a.newRoute(s)
 		r.local = s.Instance == "" && s.State != Unprogrammed
+		r.reach.partial = s.State == Partial
 		r.admitted = r.local && s.State != Starting && s.State != NoSession
 		a.sync.done = a.sync.done || r.admitted
 		if r.admitted || s.State == Active {
@@ -157,7 +159,8 @@ func (a *Announcer) recover(list []RouteStatus) {
 
 func (a *Announcer) newRoute(s RouteStatus) *route {
 	s.SinceAt = a.now
-	return &route{RouteStatus: s, addedAt: a.now, bidAt: a.now, demotedAt: a.now, trafficAt: a.now, equalAt: a.now,
+	return &route{RouteStatus: s, reach: reach{since: a.now},
+		addedAt: a.now, bidAt: a.now, demotedAt: a.now, trafficAt: a.now, equalAt: a.now,
 		rivals: map[uint32]time.Duration{}, left: map[string]uint32{}}
 }
 
@@ -226,6 +229,9 @@ func (a *Announcer) run() {
 		case r.State != Active:
 			draining = draining || a.replaced(r)
 		case known:
+			if h.Missing > 0 {
+				report = appendEntry(report, r.VIP, h.Missing)
+			}
 			report = appendEntry(report, r.VIP, h.Working)
 		default: // recovered
 			report = appendEntry(report, r.VIP, 1)

@@ -116,6 +116,7 @@ func (a *Announcer) state(r *route, h Health) State {
 	if !behind {
 		r.equalAt = a.now
 	}
+	a.compareReach(r, h)
 	switch {
 	case h.Programmed == 0 || slices.Contains(a.unroutable, r.VIP):
 		return Unprogrammed
@@ -125,10 +126,13 @@ func (a *Announcer) state(r *route, h Health) State {
 	// traffic of the VIP's other services to the last one.
 	case behind && (r.State != Active && r.State != Drained || a.now >= r.equalAt+h.Skew):
 		return Degraded
+	case r.reach.partial:
+		return Partial
 	case a.uplink.up(r.VIP) == 0:
 		return NoSession
 		// Real servers return one by one. Until they have, this kernel hashes differently from the others.
-	case !r.admitted, h.Partial && r.State != Active && a.now < r.refilled:
+	case !r.admitted, h.Partial && r.State != Active && a.now < r.refilled,
+		r.reach.fewer && r.State != Active && r.State != Drained:
 		return Starting
 	case a.drained:
 		return Drained

@@ -15,5 +15,6 @@
 // Read state.go first, then decide.go.
 //
 // A director becomes degraded once another has had more working services on the VIP for delay_loop plus
-// 5 s. A new owner lowers its MED for as long as routers may have a previous owner's route (bid.go).
+// 5 s. It becomes partial once another has reached more real servers for longer than a check needs to notice
+// a failure (reach.go). A new owner lowers its MED for as long as routers may have a previous owner's route (bid.go).
 package announce

@@ -50,6 +50,10 @@ type Health struct {
 	Partial    bool // some real server is down
 	// Skew is how much later than this director another one may notice the same change.
 	Skew time.Duration
+	// Missing counts the real servers that fail their checks on this director, except those taken out by an
+	// operator. Detection is the longest time that any director needs to notice and report one.
+	Missing   int
+	Detection time.Duration
 }
 
 // Action is an output of Announcer.Ready.

@@ -15,7 +15,8 @@ import (
 // (2 bytes, big-endian). An owner's active route has its MED in place of Health.Working.
 //
 // An entry for the address :: has the number of sessions for IPv4 and for IPv6 (1 byte each). Older
-// releases ignore that entry, and do not send it.
+// releases ignore that entry, and do not send it. If Health.Missing is not 0, it has an entry of its own just
+// before the VIP's. Older releases keep only the last entry of a VIP.
 const Topic = "routes"
 
 const (
@@ -32,6 +33,7 @@ type report struct {
 	at       time.Duration
 	sessions [families]byte // see sessionCount.encode
 	working  map[netip.Addr]int
+	missing  map[netip.Addr]int // nil from an older release
 }
 
 // ownSessions counts this director's sessions for a VIP.
@@ -59,17 +61,21 @@ type peers []report
 // hear replaces a director's report. A malformed one counts as none, which withdraws nothing.
 func (p *peers) hear(now time.Duration, h Heard) {
 	*p = slices.DeleteFunc(*p, func(r report) bool { return r.director == h.Director })
-	if len(h.Data)%entrySize != headerSize || len(h.Data)/entrySize > config.MaxBGPRoutes+1 || h.Data[1] == 0 {
+	if len(h.Data)%entrySize != headerSize || len(h.Data)/entrySize > 2*config.MaxBGPRoutes+1 || h.Data[1] == 0 {
 		return
 	}
 	all := h.Data[1]
 	r := report{director: h.Director, at: now, sessions: [families]byte{all, all, all}, working: map[netip.Addr]int{}}
 	for e := range slices.Chunk(h.Data[headerSize:], entrySize) {
-		if vip := netip.AddrFrom16([16]byte(e)).Unmap(); vip.IsUnspecified() {
-			r.sessions[ipv4], r.sessions[ipv6] = e[16], e[17]
-		} else {
-			r.working[vip] = int(binary.BigEndian.Uint16(e[16:]))
+		vip := netip.AddrFrom16([16]byte(e)).Unmap()
+		if vip.IsUnspecified() {
+			r.sessions[ipv4], r.sessions[ipv6], r.missing = e[16], e[17], map[netip.Addr]int{}
+			continue
 		}
+		if first, repeated := r.working[vip]; repeated && r.missing != nil {
+			r.missing[vip] = first
+		}
+		r.working[vip] = int(binary.BigEndian.Uint16(e[16:]))
 	}
 	*p = append(*p, r)
 }
@@ -99,4 +105,16 @@ func (p peers) best(vip netip.Addr, own ownSessions) (working int) {
 		}
 	}
 	return working
+}
+
+// fewestMissing returns the fewest missing real servers among the directors that have an active route for a
+// VIP, and at least as many sessions and working services.
+func (p peers) fewestMissing(vip netip.Addr, working int, own ownSessions) (fewest int, found bool) {
+	for _, r := range p {
+		if r.missing != nil && r.matches(vip, own) && r.working[vip] >= max(working, 1) &&
+			(!found || r.missing[vip] < fewest) {
+			fewest, found = r.missing[vip], true
+		}
+	}
+	return fewest, found
 }

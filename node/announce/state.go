@@ -14,6 +14,7 @@ const (
 	Drained      State = "drained"
 	Starting     State = "starting"
 	NoSession    State = "no-session"
+	Partial      State = "partial"
 	Degraded     State = "degraded"
 	NoServers    State = "no-servers"
 	Leaving      State = "leaving"
@@ -32,6 +33,8 @@ func (s State) Reason() string {
 		return "is waiting for its first health checks or for connection sync"
 	case NoSession:
 		return "has no established BGP session for the VIP"
+	case Partial:
+		return "cannot reach some real servers that another director reaches"
 	case Degraded:
 		return "has too few healthy real servers for a service, while another director has enough"
 	case NoServers:
@@ -54,7 +57,7 @@ func (s State) penalty() uint32 {
 		return step
 	case Starting, NoSession:
 		return 2 * step
-	case Degraded:
+	case Partial, Degraded:
 		return 3 * step
 	case NoServers, Leaving:
 		return 4 * step

@@ -32,10 +32,11 @@ type routing struct {
 
 // activeVIP is an active-active VIP with its IPVS services.
 type activeVIP struct {
-	addr     netip.Addr
-	keys     []ipvs.Key
-	services []*service // one for each key
-	skew     time.Duration
+	addr      netip.Addr
+	keys      []ipvs.Key
+	services  []*service // one for each key
+	skew      time.Duration
+	detection time.Duration
 }
 
 func (r *routing) step(ev announce.Event) {
@@ -55,7 +56,7 @@ func (r *routing) step(ev announce.Event) {
 func routeEntry(c announce.Changed) event.Entry {
 	e := event.Entry{Instance: c.To.VIP.String(), From: string(c.From.State), To: string(c.To.State),
 		Warn: c.To.State == announce.NoServers || c.To.State == announce.Degraded ||
-			c.To.State == announce.Unprogrammed}
+			c.To.State == announce.Partial || c.To.State == announce.Unprogrammed}
 	switch {
 	case !c.To.Announced && c.From.Announced:
 		e.Event, e.Detail = event.EventRouteWithdrawn, "route withdrawn"
@@ -90,6 +91,7 @@ func (r *routing) configure(c *config.Config, services []*service) {
 				vip := &r.vips[k]
 				vip.keys, vip.services = append(vip.keys, f.Key), append(vip.services, v)
 				vip.skew = max(vip.skew, v.skew())
+				vip.detection = max(vip.detection, vip.skew, v.detection())
 			}
 		}
 	}
@@ -102,6 +104,31 @@ func (v *service) skew() (d time.Duration) {
 		d = max(d, c.cfg.DelayLoop.V)
 	}
 	return d + 5*time.Second
+}
+
+// detection is how long a director can take to notice and report a dead server, also just after its start.
+func (v *service) detection() (d time.Duration) {
+	for c := range checksOf(v) {
+		d = max(d, detectionTime(c.cfg)+max(c.cfg.Warmup.V-c.cfg.DelayLoop.V, 0))
+	}
+	return d + 2*time.Second
+}
+
+// missing counts the real servers that are down, or that only the other directors' votes keep up.
+func (v *service) missing(voting bool) (n int) {
+	if !voting && int(v.up) == len(v.servers) {
+		return 0
+	}
+	for k, r := range each(v.servers) {
+		fails := !v.pool.Up(k)
+		for _, c := range each(r.checks) {
+			fails = fails || c.shared != nil && c.shared.dissents
+		}
+		if fails && !r.override.TakesOut() {
+			n++
+		}
+	}
+	return n
 }
 
 // planDone notes that the services of the current configuration are on their way to the kernel.
@@ -129,12 +156,17 @@ func (r *routing) update(table *reconcile.Reconciler, p *peers) {
 
 func (r *routing) survey(table *reconcile.Reconciler, voting bool) {
 	health, refused := make(map[netip.Addr]announce.Health, len(r.vips)), table.RefusedServices()
+	missing := map[*service]int{} // the VIPs of a group share a service
 	for _, vip := range r.vips {
-		h := announce.Health{Skew: vip.skew}
+		h := announce.Health{Skew: vip.skew, Detection: vip.detection}
 		for k, v := range vip.services {
 			if !table.Manages(vip.keys[k]) || refused[vip.keys[k]] {
 				continue
 			}
+			if _, counted := missing[v]; !counted {
+				missing[v] = v.missing(voting)
+			}
+			h.Missing += missing[v]
 			h.Partial = h.Partial || int(v.up) < len(v.servers)
 			if h.Programmed++; !v.pool.Held() || v.unreachable(voting) {
 				continue
