@@ -145,7 +145,11 @@ func (a *Announcer) recover(list []RouteStatus) {
 		r.reach.partial = s.State == Partial
 		r.admitted = r.local && s.State != Starting && s.State != NoSession
 		a.sync.done = a.sync.done || r.admitted
-		if r.admitted || s.State == Active {
+		switch {
+		case s.Isolated: // until a session is up, or the others have had time to report that they have none
+			a.uplink.of[familyOf(s.VIP)] = sessionCount{alone: true, aloneAt: a.now - isolatedAfter,
+				othersAt: a.now + reportLifetime}
+		case r.admitted || s.State == Active:
 			kept := sessionCount{up: 1, downAt: a.now}
 			a.uplink.of[anyFamily], a.uplink.of[familyOf(s.VIP)] = kept, kept
 		}

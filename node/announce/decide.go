@@ -21,6 +21,7 @@ func (a *Announcer) decide(r *route) {
 	} else {
 		a.decideShared(r)
 	}
+	r.Isolated = a.IsolatedFor(r.VIP)
 	if a.stopped {
 		r.State, r.Announced = Leaving, false
 	}

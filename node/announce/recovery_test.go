@@ -104,3 +104,20 @@ func TestReportOfOlderRelease(t *testing.T) {
 	}
 	s.after(0, "drained, active 100")
 }
+
+// Otherwise the director would take the VIP back for some seconds, without a route.
+func TestIsolationOutlastsARestart(t *testing.T) {
+	s := newSite(t, ownerConf)
+	s.step(s.d1, session(false, 1))
+	s.run(7 * time.Second)
+	s.restart(s.d1)
+	for range 10 * time.Second / tick {
+		if !s.d1.Isolated() {
+			t.Fatalf("not isolated at %v", s.now)
+		}
+		s.run(tick)
+	}
+	if s.step(s.d1, session(true, 0)); s.d1.Isolated() {
+		t.Error("isolated with a session")
+	}
+}

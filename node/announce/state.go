@@ -75,6 +75,8 @@ type RouteStatus struct {
 	MED       uint32        `json:"med,omitempty"`
 	Since     time.Time     `json:"since,omitzero"` // of State; stamped by the driver from SinceAt
 	SinceAt   time.Duration `json:"-"`
+	// Isolated says that only other directors have a session for the VIP. See Announcer.IsolatedFor.
+	Isolated bool `json:"isolated,omitempty"`
 }
 
 // Session is the state of one BGP session.
