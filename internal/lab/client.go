@@ -3,11 +3,14 @@ package lab
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"quorate/sim/netns"
 )
@@ -22,7 +25,16 @@ type Client struct {
 	From []netip.Addr
 	// Timeout limits a handshake or a request. The default is 10 s.
 	Timeout time.Duration
+	// Strict fails a TCP request whose first SYN got no answer. Unlike a short Timeout, that reveals a
+	// brief outage but not a busy machine.
+	Strict bool
 }
+
+// The failures of a Strict request whose handshake succeeded.
+var (
+	ErrSYNLost = errors.New("the first SYN got no answer")
+	ErrBroken  = errors.New("the connection broke")
+)
 
 // Ask makes one request on a new connection. Over UDP it sends a single datagram.
 func (c Client) Ask(ctx context.Context) Exchange { return c.ask(ctx, 0) }
@@ -31,11 +43,30 @@ func (c Client) ask(ctx context.Context, turn int) Exchange {
 	e := Exchange{Sent: time.Now()}
 	var conn *Conn
 	if conn, e.Err = c.dial(ctx, turn); e.Err == nil {
-		e.Server, e.Err = conn.request(e.Sent.Add(conn.timeout), true)
+		if c.Strict && retransmitted(conn.conn) {
+			e.Err = ErrSYNLost
+		} else if e.Server, e.Err = conn.request(e.Sent.Add(conn.timeout), true); c.Strict && e.Err != nil {
+			e.Err = fmt.Errorf("%w: %w", ErrBroken, e.Err)
+		}
 		_ = conn.Close()
 	}
 	e.Done = time.Now()
 	return e
+}
+
+func retransmitted(conn net.Conn) (did bool) {
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	raw, err := tcp.SyscallConn()
+	if err == nil {
+		_ = raw.Control(func(fd uintptr) { // a closed socket fails its request anyway
+			info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+			did = err == nil && info.Total_retrans > 0
+		})
+	}
+	return did
 }
 
 // Dial opens a long-lived connection without a request. ctx limits only the handshake.

@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -13,23 +14,28 @@ type Load struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	mu    sync.Mutex
-	ended []Exchange
+	mu      sync.Mutex
+	ended   []Exchange
+	started map[int]time.Time // the requests in progress, by turn
 }
 
 // Load starts a load, which runs until Stop or the end of ctx.
 func (c Client) Load(ctx context.Context, interval time.Duration) *Load {
 	sending, cancel := context.WithCancel(ctx)
-	l := &Load{cancel: cancel}
+	l := &Load{cancel: cancel, started: map[int]time.Time{}}
 	l.running.Go(func() {
 		tick := time.NewTicker(interval)
 		defer tick.Stop()
 		for turn := 0; ; turn++ {
+			l.mu.Lock()
+			l.started[turn] = time.Now()
+			l.mu.Unlock()
 			l.running.Go(func() {
 				e := c.ask(ctx, turn)
 				l.mu.Lock()
 				defer l.mu.Unlock()
 				l.ended = append(l.ended, e)
+				delete(l.started, turn)
 			})
 			select {
 			case <-sending.Done():
@@ -46,6 +52,13 @@ func (l *Load) Since(at time.Time) []Exchange {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(l.ended), func(e Exchange) bool { return e.Sent.Before(at) })
+}
+
+// Pending reports whether a request that was started before an instant is still in progress.
+func (l *Load) Pending(before time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Values(l.started)), before.After)
 }
 
 // Stop waits for the requests in progress and returns all. It may be called again.
