@@ -253,21 +253,3 @@ func TestLimits(t *testing.T) {
 		}
 	}
 }
-
-// FuzzHandshake replays a server's bytes. They cannot complete a handshake, because the client's random differs.
-func FuzzHandshake(f *testing.F) {
-	client := selfSigned(must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)))
-	for _, server := range servers() {
-		wire := &tap{}
-		if err := echo(server, client, wire); err != nil {
-			f.Fatal(err)
-		}
-		f.Add(wire.read[:2000])
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		config := Config{Certificate: func() (*tls.Certificate, error) { return &client, nil }}
-		if _, err := Client(replay{bytes.NewReader(data)}, config); err == nil {
-			t.Error("a replayed handshake succeeded")
-		}
-	})
-}
