@@ -1,9 +1,10 @@
 package config
 
 import (
+	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"strconv"
 
 	"quorate/config/internal/diag"
 )
@@ -48,6 +49,7 @@ func (cfg *Config) Programs() []Program {
 type Pattern struct {
 	Value[string]
 	Options []string
+	URL     *URL // only the other settings that decide a match: NoMatch, the offsets and Codes
 }
 
 // Patterns returns every regex of the file, each once. Services are included also after LintTree.
@@ -164,8 +166,11 @@ func (p *programs) addService(v *VirtualServer, move shift) {
 				continue
 			}
 			for _, u := range k.HTTP.URLs {
-				if u.Regex.Set && p.first("regex", u.Regex.V, strings.Join(u.Options, " ")) {
-					p.patterns = append(p.patterns, Pattern{u.Regex, u.Options})
+				if u.Regex.Set && p.first("regex", u.Regex.V,
+					fmt.Sprint(u.Options, u.NoMatch, u.MinOffset.V, u.MaxOffset.Set, u.MaxOffset.V, u.Codes)) {
+					p.patterns = append(p.patterns, Pattern{u.Regex, u.Options, &URL{NoMatch: u.NoMatch,
+						MinOffset: Value[int]{V: u.MinOffset.V}, Codes: u.Codes,
+						MaxOffset: Value[int]{V: u.MaxOffset.V, Set: u.MaxOffset.Set}}})
 				}
 			}
 		}

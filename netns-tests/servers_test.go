@@ -61,9 +61,10 @@ func TestRealServers(t *testing.T) {
 //	iptables            input: its arguments, on the servers' host
 //	judge [DIRECTOR]    each check's verdict, and what it saw; all directors, or this one, agree
 //	signal NAME SIGNAL  to all processes of a server
-//	unplug              pulls the servers' cable
+//	unplug              pulls the servers' cable; the directors still know their MAC address
+//	forget              the directors forget it, as they do after half a minute
 func realServers(t *testing.T, directors ...string) {
-	testenv.Need(t, "nginx", "exim4", "nsd", "socat", "redis-server", "keepalived", "genhash", "iptables")
+	testenv.Need(t, "nginx", "exim4", "nsd", "socat", "redis-server", "keepalived", "genhash", "iptables", "ip")
 	s := &site{world: newWorld(t), vip: "192.0.2.90", directors: directors, daemons: map[string]*netns.Cmd{}}
 	s.host("rs", "192.0.2.91")
 	// By default a kernel says only once a second that a port is closed.
@@ -79,10 +80,15 @@ func realServers(t *testing.T, directors ...string) {
 		switch td.Cmd {
 		case "checks":
 			conf := s.write("servers.conf", servicesOf(t, strings.Split(td.Input, "\n")))
-			if len(directors) > 1 {
+			if len(directors) > 1 && len(s.daemons) == 0 {
 				s.direct(conf)
-			} else {
-				s.write("clusterd/keepalived.conf", string(readFile(t, conf)))
+				break
+			}
+			for _, d := range directors {
+				s.write(filepath.Join(d, "keepalived.conf"), string(readFile(t, conf)))
+				if s.daemons[d] != nil {
+					s.signal(d, syscall.SIGHUP)
+				}
 			}
 		case "genhash":
 			var said [2]string
@@ -132,6 +138,13 @@ func realServers(t *testing.T, directors ...string) {
 			}
 			if err := rs.Link(false); err != nil {
 				t.Fatal(err)
+			}
+		case "forget":
+			for _, d := range directors {
+				flush := s.lab.Host(d).Command(s.ctx, "ip", "neighbour", "flush", "to", "192.0.2.91", "nud", "all")
+				if out, err := flush.CombinedOutput(); err != nil {
+					t.Fatalf("%v: %s", err, out)
+				}
 			}
 		default:
 			td.Fatalf(t, "unknown verb")

@@ -83,6 +83,10 @@ func Fits(c *config.Check) bool {
 	if c.Bind != nil || !c.Target().IsValid() || c.Target().Addr().Zone() != "" {
 		return false
 	}
+	// What a regex searches depends on the reads in which the response arrives, and a Batch reads late to merge them.
+	if c.HTTP != nil && slices.ContainsFunc(c.HTTP.URLs, func(u *config.URL) bool { return u.Regex.V != "" }) {
+		return false
+	}
 	said := 0
 	for _, h := range c.Headers {
 		said += len(h.Name) + len(h.Value)

@@ -23,8 +23,14 @@ func judge(ctx context.Context, c *config.Check, u *config.URL, resp *response) 
 	var problem string
 	if u.Digest.V != "" || u.Regex.V != "" {
 		problem = judgeContent(ctx, c, u, resp)
-	} else if err := resp.readBody(maxText); broken(c, err) {
-		problem = interrupted(ctx, c, resp, err)
+	} else {
+		err := resp.readBody(maxText)
+		if err != nil && !broken(c, err) { // the end of a malformed body is that of the connection
+			err = resp.drain()
+		}
+		if broken(c, err) {
+			problem = interrupted(ctx, c, resp, err)
+		}
 	}
 	if problem != "" {
 		return failed("%s%s", place(u), problem)
@@ -48,30 +54,19 @@ func interrupted(ctx context.Context, c *config.Check, resp *response, err error
 }
 
 // judgeContent returns why the body fails the check's digest or regex, or "" if it passes. It is enough that one of
-// the two readings of the body passes.
+// the two readings of the body passes, but a forbidden pattern in keepalived's reading always fails.
 func judgeContent(ctx context.Context, c *config.Check, u *config.URL, resp *response) string {
 	m := matcher{url: u}
 	err := resp.readBody(math.MaxInt64)
 	limit := limitError("")
 	cut := errors.As(err, &limit)
-	rawPasses := func() bool {
-		if !resp.raw.found() {
-			return false
-		}
-		if m.passes(&resp.raw.body) {
-			return true
-		}
-		if u.Regex.V == "" || resp.raw.size == 0 {
-			return false
-		}
-		// keepalived also searches the headers if they arrive together with the start of the body.
-		whole := resp.raw.body
-		whole.text = slices.Concat(resp.raw.head, whole.text)
-		return (&matcher{url: u}).passes(&whole)
+	rawPasses := func() bool { return resp.raw.found() && m.passes(resp.raw.searched()) }
+	decodedPasses := func() bool {
+		return m.passes(&resp.decoded) && (!u.NoMatch || !resp.raw.found() || m.passesRegex(resp.raw.searched()))
 	}
 	switch {
 	case broken(c, err):
-	case (err == nil || cut) && (m.passes(&resp.decoded) || rawPasses()):
+	case (err == nil || cut) && (decodedPasses() || rawPasses()):
 		return ""
 	case !cut && !broken(c, resp.drain()) && rawPasses():
 		return ""
@@ -96,6 +91,10 @@ func (m *matcher) passes(b *body) bool {
 		m.problem = fmt.Sprintf("digest %s, expected %s", b.digest(), want)
 		return false
 	}
+	return m.passesRegex(b)
+}
+
+func (m *matcher) passesRegex(b *body) bool {
 	if m.url.Regex.V != "" && (!m.searched || !bytes.Equal(m.text, b.text)) {
 		m.searched, m.text, m.regexProblem = true, b.text, search(m.url, b)
 	}

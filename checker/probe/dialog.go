@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -36,7 +35,6 @@ type dialog struct {
 	answered []byte    // the beginning of an answer that comes in pieces
 	pieces   int
 	asked    bool
-	complete bool // the body is complete and awaits its regex, but the connection is still open
 	unheard  bool // the server does not notice how the connection ends
 }
 
@@ -95,9 +93,6 @@ func (b *Batch) read(d *dialog, now time.Time) {
 		n, no := readRaw(d.fd, b.buf[had:])
 		var end error
 		switch {
-		case no == unix.EAGAIN && d.complete:
-			b.leave(d, bytes.Clone(b.buf[:had]))
-			return
 		case no == unix.EAGAIN:
 			d.answered = append(d.answered, b.buf[len(d.answered):had]...)
 			return
@@ -128,19 +123,10 @@ func (b *Batch) judge(d *dialog, text []byte, end error) bool {
 	from, resp := &b.received, &b.response
 	ctx, c, u := context.Background(), d.Check, d.page()
 	var r checker.Result
-	err := resp.read(from, u, u.Digest.V != "")
-	switch {
-	case err != nil:
+	if err := resp.read(from, u, u.Digest.V != ""); err != nil {
 		r = noPage(ctx, c, u, err)
-	case u.Regex.V == "":
+	} else {
 		r = judge(ctx, c, u, resp)
-	case end == nil: // the regex may also need what follows the body
-		_ = resp.readBody(math.MaxInt64)
-		d.complete = !from.short
-		return false
-	default: // may take long, see regexLimit
-		b.goOn(d, &beginning{text: bytes.Clone(text), end: end}, nil)
-		return true
 	}
 	if from.short {
 		return false
@@ -186,22 +172,15 @@ func (b *Batch) leave(d *dialog, text []byte) {
 		b.fail(d, err)
 		return
 	}
-	b.goOn(d, io.MultiReader(bytes.NewReader(text), &steady{Conn: conn, ctx: b.ctx, check: d.Check,
-		end: d.last}), conn)
-}
-
-// goOn judges an answer in a goroutine of its own.
-func (b *Batch) goOn(d *dialog, from io.Reader, conn net.Conn) {
+	from := io.MultiReader(bytes.NewReader(text), &steady{Conn: conn, ctx: b.ctx, check: d.Check, end: d.last})
 	a, u := d.Attempt, d.page()
 	b.forget(d)
 	b.mu.Lock()
 	b.aside++
 	b.mu.Unlock()
 	go func() {
-		if conn != nil {
-			defer conn.Close()
-			defer context.AfterFunc(b.ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-		}
+		defer conn.Close()
+		defer context.AfterFunc(b.ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 		var r checker.Result
 		if resp, err := readResponse(from, bufio.NewReaderSize(nil, pieceSize), u, u.Digest.V != ""); err != nil {
 			r = noPage(b.ctx, a.Check, u, err)
@@ -264,7 +243,7 @@ func (b *Batch) fail(d *dialog, err error) {
 	}
 	switch {
 	case d.Check.HTTP == nil:
-		b.end(d, failed("%s", words(ctx, err, d.Check.For(d.Server))))
+		b.end(d, failure(ctx, d.Check.For(d.Server), "", err))
 	case len(d.answered) > 0: // which may say more than the error
 		if !b.judge(d, d.answered, err) {
 			panic("an answer with an end is not enough")

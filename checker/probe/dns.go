@@ -21,7 +21,7 @@ func query(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	code, answers, err := exchange(ctx, c, new(dns.Msg).SetQuestion(name, dns.StringToType[c.DNS.Type.V]))
 	switch {
 	case err != nil:
-		return failed("%s: %s", about, words(ctx, err, c))
+		return failure(ctx, c, about+": ", err)
 	case code != dns.RcodeSuccess:
 		return failed("%s: the server answered %s", about, rcode(code))
 	case answers == 1:
@@ -36,7 +36,7 @@ func exchange(ctx context.Context, c *config.Check, m *dns.Msg) (code, answers i
 	if err != nil {
 		return 0, 0, err
 	}
-	conn, hangUp, err := sendDatagram(ctx, c, question)
+	conn, hangUp, err := sendDatagram(ctx, dialer(c, "udp"), c, question)
 	if err != nil {
 		return 0, 0, err
 	}

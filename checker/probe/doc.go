@@ -18,8 +18,8 @@
 // SSL_GET fails if the server's private key does not match its certificate. It cannot detect this for
 // Ed448 keys, RSA-PSS keys, RSA keys under 1024 bits, or keys that Go cannot parse.
 //
-// For a regex match in the status line or headers, regex_min_offset and regex_max_offset count from the
-// start of the response.
+// Like keepalived, a regex searches the status line and headers only if the read that ends them also
+// holds body bytes. regex_min_offset and regex_max_offset then count from the start of the response.
 //
 // An HTTP check fails if the response takes longer than both delay_loop and four times
 // connect_timeout. The time to receive the body counts only if digest or regex is set.

@@ -52,7 +52,7 @@ func page(ctx context.Context, c *config.Check, u *config.URL) (r checker.Result
 }
 
 func noPage(ctx context.Context, c *config.Check, u *config.URL, err error) checker.Result {
-	return failed("%s%s", place(u), words(ctx, err, c))
+	return failure(ctx, c, place(u), err)
 }
 
 func place(u *config.URL) string { return "GET " + u.ShownPath() + ": " }

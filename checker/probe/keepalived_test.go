@@ -30,10 +30,18 @@ const (
 	bothDown
 	onlyOursUp
 	onlyKeepalivedUp // allowed only for the servers in exceptions
+
+	// keepalived has no verdict if it cannot start a check. The server then stays in service.
+	bothKeep
+	onlyOursRemoves // allowed only for servers that no packet can reach
 )
 
-func (v verdicts) ours() bool       { return v == bothUp || v == onlyOursUp }
-func (v verdicts) keepalived() bool { return v == bothUp || v == onlyKeepalivedUp }
+func (v verdicts) ours() bool { return v == bothUp || v == onlyOursUp || v == bothKeep }
+
+func (v verdicts) keepalived() bool { return v != bothDown && v != onlyOursUp }
+
+// keeps reports whether a result leaves a server in service.
+func keeps(r checker.Result) bool { return r.OK || r.Silent }
 
 // exceptions are all servers that keepalived finds healthy and quorate does not. The text must be part of the check's
 // reason, and of the table in docs/realservers.md.
@@ -149,7 +157,7 @@ func (s *oddSite) ours() (results []checker.Result, wrong []error) {
 	}
 	wg.Wait()
 	for i, b := range inBatch {
-		if b != nil && b.OK != results[i].OK {
+		if b != nil && (b.OK != results[i].OK || b.Silent != results[i].Silent) {
 			wrong = append(wrong, fmt.Errorf("%s: alone %+v, in a batch %+v", s.servers[i].name, results[i], *b))
 		}
 	}
@@ -187,6 +195,9 @@ func (s *oddSite) checkKeepalived(limit time.Duration) error {
 		for i, o := range s.servers {
 			stayed := bytes.Contains(table, fmt.Appendf(nil, "-a -t 192.0.2.1:%d ", i+1))
 			up := bytes.Contains(table, fmt.Appendf(nil, "-a -t 192.0.2.2:%d ", i+1))
+			if o.want == bothKeep || o.want == onlyOursRemoves {
+				up = stayed
+			}
 			if table == nil || stayed != up {
 				undecided = append(undecided, o.name)
 			} else if up != o.want.keepalived() {
@@ -235,7 +246,7 @@ func (s *oddSite) checkOurs() error {
 		o := s.servers[i]
 		reason, excepted := exceptions[o.name]
 		switch {
-		case r.OK != o.want.ours():
+		case keeps(r) != o.want.ours(), r.Silent && o.want != bothKeep:
 			wrong = append(wrong, fmt.Errorf("%s: up is %v for quorate: %s", o.name, r.OK, r.Detail))
 		case excepted != (o.want == onlyKeepalivedUp):
 			wrong = append(wrong, fmt.Errorf("%s: the list of exceptions disagrees with the expected verdicts", o.name))

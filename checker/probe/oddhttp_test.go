@@ -38,6 +38,8 @@ const (
 	pause = "<pause>" // long enough for the client to read what was sent
 	hang  = "<hang>"  // until the client closes the connection
 	reset = "<reset>"
+
+	longPause = "<long pause>" // for a verdict that depends on separate reads
 )
 
 // play sends a script on conn, which may be a TLS connection on top of tcp.
@@ -46,6 +48,8 @@ func play(conn net.Conn, tcp *net.TCPConn, script []string) {
 		switch step {
 		case pause:
 			time.Sleep(500 * time.Millisecond)
+		case longPause:
+			time.Sleep(4 * time.Second)
 		case hang:
 			_, _ = io.Copy(io.Discard, conn)
 		case reset:
@@ -152,6 +156,16 @@ func (s *oddSite) addHTTP() {
 	add("regex_no_match in a chunk", bothDown, `regex "is well";regex_no_match`+v11, chunked+chunks)
 	add("regex across packets", bothUp, `regex "all is"`, statusOK+"\r\nal", pause, "l is well")
 	add("regex in the headers only", bothUp, "regex well", statusOK+"X: well\r\n\r\nsick")
+	add("regex in the status line, before the body", bothDown, "regex OK", statusOK+"\r\n", longPause, "sick")
+	add("regex in the status line, with the body", bothUp, "regex OK", statusOK+"\r\nsick")
+	add("regex in the status line, no body", bothDown, "regex OK", statusOK+"\r\n")
+	add("regex in the status line, end of headers with the body", bothUp, "regex OK", statusOK, pause, "\r\nsick")
+	add("regex_no_match in a header, with the body", bothDown, "regex sick;regex_no_match", statusOK+"X: sick\r\n\r\nwell")
+	add("regex_no_match in a header, before the body", bothUp, "regex sick;regex_no_match", statusOK+"X: sick\r\n\r\n",
+		longPause, "well")
+	add("regex_no_match with ^", bothDown, "regex ^sick;regex_no_match", statusOK+"\r\n", longPause, "sick\n")
+	add("regex_no_match beyond Content-Length", bothDown, "regex sick;regex_no_match",
+		statusOK+"Content-Length: 4\r\n\r\nall is sick\n")
 	add("regex with $", onlyOursUp, "regex well$", statusOK+"\r\nwell")
 	var zipped bytes.Buffer
 	w := gzip.NewWriter(&zipped)
@@ -162,6 +176,8 @@ func (s *oddSite) addHTTP() {
 	add("no close", onlyOursUp, well+short, statusOK+"Content-Length: 4\r\n\r\nwell", hang)
 	add("no close, regex", onlyOursUp, "regex well"+short, statusOK+"Content-Length: 4\r\n\r\nwell", hang)
 	add("no close and no length", bothDown, short, statusOK+"\r\nwell", hang)
+	add("hangs in the body", bothDown, short, statusOK+"Content-Length: 9\r\n\r\nwell", hang)
+	add("hangs after a malformed chunk", bothDown, short+";http_protocol 1.1", chunked+"error\r\n", hang)
 	add("reset after the body", onlyOursUp, "", statusOK+"Content-Length: 4\r\n\r\nwell", pause, reset)
 	add("reset in the body", bothDown, "", statusOK+"Content-Length: 9\r\n\r\nwell", pause, reset)
 	add("slow headers", bothUp, well, "HT", pause, "TP/1.1 20", pause, "0 OK\r\n\r", pause, "\nwell")

@@ -53,7 +53,11 @@ func (s *oddSite) addSMTP() {
 
 // serveUDP answers every datagram with the result of replies.
 func (s *oddSite) serveUDP(replies func(request []byte) [][]byte) netip.AddrPort {
-	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
+	return s.serveUDPOn("127.0.0.1:0", replies)
+}
+
+func (s *oddSite) serveUDPOn(address string, replies func(request []byte) [][]byte) netip.AddrPort {
+	conn, err := net.ListenPacket("udp", address)
 	if err != nil {
 		s.Fatal(err)
 	}

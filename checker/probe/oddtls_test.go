@@ -291,6 +291,17 @@ func (s *oddSite) addGoTLSServers(key *rsa.PrivateKey) {
 		c.ClientAuth, c.ClientCAs = tls.RequireAnyClientCert, x509.NewCertPool()
 		c.ClientCAs.AddCert(other.Leaf)
 	}), "", page, closeNotify)
+	for name, want := range map[string]verdicts{"one record": bothUp, "two records": bothDown} {
+		s.add("tls/regex in the status line, "+name, want, serveTCP(s, "127.0.0.1:0", func(tcp *net.TCPConn) {
+			conn := tls.Server(tcp, chain(expired))
+			readRequest(conn)
+			if want == bothUp {
+				play(conn, tcp, []string{statusOK + "\r\nsick"})
+			} else {
+				play(conn, tcp, []string{statusOK + "\r\n", "sick"})
+			}
+		}), "SSL_GET", "url {;path /;regex OK;}")
+	}
 	s.add("tls/hangs on a large ClientHello", bothUp, serveTCP(s, "127.0.0.1:0", func(tcp *net.TCPConn) {
 		r := bufio.NewReader(tcp)
 		if head, err := r.Peek(5); err != nil || head[3] >= 4 {

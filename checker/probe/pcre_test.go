@@ -61,6 +61,28 @@ func TestRegexOffsets(t *testing.T) {
 	}
 }
 
+func TestPatternsThatMatchAStatusLine(t *testing.T) {
+	for settings, want := range map[string]string{
+		"regex OK": `"HTTP/1.1 200 OK", so any page passes`, "regex ok": "", "regex ^OK": "", "regex .": "",
+		"regex ok;regex_options caseless":     "passes",
+		"regex 200;regex_no_match":            "any page fails",
+		"regex OK;regex_min_offset 200":       "",
+		"regex Found":                         "",
+		"regex Found;status_code 200 302-304": "HTTP/1.1 302 Found",
+	} {
+		text := "virtual_server 192.0.2.1 80 {;real_server 192.0.2.2 80 {;HTTP_GET {;url {;path /;" + settings + ";};};};};"
+		cfg, _ := config.Parse("k", config.Files{"k": strings.ReplaceAll(text, ";", "\n")}, config.Options{})
+		found := JudgePatterns(cfg)
+		if want == "" && len(found) == 0 {
+			continue
+		}
+		if want == "" || len(found) != 1 || found[0].Line != 6 || !found[0].Advice() ||
+			!strings.Contains(found[0].Message, want) {
+			t.Errorf("%s: want %q, got\n%s", settings, want, found.Text(nil))
+		}
+	}
+}
+
 // What the checks cannot use is an error on the line of the pattern, once for each line.
 func TestJudgePatterns(t *testing.T) {
 	for pattern, want := range map[string]string{

@@ -117,28 +117,40 @@ func dialer(c *config.Check, network string) *net.Dialer {
 func bind(b *config.CheckBind) func(string, string, syscall.RawConn) error {
 	return func(_, _ string, conn syscall.RawConn) error {
 		var err error
-		set := func(what string, e error) {
-			if e != nil && err == nil {
-				err = fmt.Errorf("%s: %w", what, e)
-			}
-		}
-		if cerr := conn.Control(func(fd uintptr) {
-			s := int(fd)
-			if b.Iface.V != "" {
-				set("bind_if "+b.Iface.V, unix.SetsockoptString(s, unix.SOL_SOCKET, unix.SO_BINDTODEVICE,
-					b.Iface.V))
-			}
-			if b.FWMark.V != 0 {
-				set("fwmark", unix.SetsockoptInt(s, unix.SOL_SOCKET, unix.SO_MARK, b.FWMark.V))
-			}
-			if b.Port.V != 0 { // the connection before this one may still be in TIME_WAIT
-				set("bind_port", unix.SetsockoptInt(s, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1))
-			}
-		}); cerr != nil {
+		if cerr := conn.Control(func(fd uintptr) { err = applyBind(int(fd), b) }); cerr != nil {
 			return cerr
 		}
 		return err
 	}
+}
+
+func applyBind(fd int, b *config.CheckBind) (err error) {
+	set := func(what string, e error) {
+		if e != nil && err == nil {
+			err = fmt.Errorf("%s: %w", what, e)
+		}
+	}
+	if b.Iface.V != "" {
+		set("bind_if "+b.Iface.V, unix.SetsockoptString(fd, unix.SOL_SOCKET, unix.SO_BINDTODEVICE, b.Iface.V))
+	}
+	if b.FWMark.V != 0 {
+		set("fwmark", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, b.FWMark.V))
+	}
+	if b.Port.V != 0 { // the connection before this one may still be in TIME_WAIT
+		set("bind_port", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1))
+	}
+	return err
+}
+
+// failure is the result of an attempt that ends with an error. If this host lacks the source address, port, interface
+// or socket, the attempt says nothing about the server, which keeps its state as in keepalived.
+func failure(ctx context.Context, c *config.Check, prefix string, err error) checker.Result {
+	r := checker.Result{Detail: prefix + words(ctx, err, c)}
+	switch no, _ := errors.AsType[syscall.Errno](err); no {
+	case syscall.EADDRNOTAVAIL, syscall.EADDRINUSE, syscall.ENODEV, syscall.EMFILE, syscall.ENFILE:
+		r.Skipped, r.Silent = true, true
+	}
+	return r
 }
 
 // words says why a connection attempt, or what came after it, failed.
@@ -163,9 +175,14 @@ func words(ctx context.Context, err error, c *config.Check) string {
 			}
 			return "no local port or address is free"
 		case syscall.EADDRINUSE:
+			if c.Bind == nil || c.Bind.Port.V == 0 {
+				return "no local port or address is free"
+			}
 			return fmt.Sprintf("source port %d is in use", c.Bind.Port.V)
 		case syscall.ENODEV:
-			return fmt.Sprintf("there is no interface %s", c.Bind.Iface.V)
+			if c.Bind != nil && c.Bind.Iface.V != "" {
+				return fmt.Sprintf("there is no interface %s", c.Bind.Iface.V)
+			}
 		case syscall.EPERM, syscall.EACCES:
 			return "the check is blocked by a firewall or security policy on this host"
 		case syscall.EMFILE, syscall.ENFILE:

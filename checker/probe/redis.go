@@ -17,7 +17,7 @@ var _ = register("REDIS_CHECK", redis)
 func redis(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	t, hangUp, err := converse(ctx, c)
 	if err != nil {
-		return failed("%s", words(ctx, err, c))
+		return failure(ctx, c, "", err)
 	}
 	defer hangUp()
 	ask := func(want string, command ...string) (r checker.Result) {

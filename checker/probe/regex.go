@@ -3,6 +3,7 @@ package probe
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 	"unicode/utf8"
@@ -58,8 +59,16 @@ func compile(pattern string, options []string) (re *regexp2.Regexp, utf bool, er
 // regex_max_offset at the latest.
 func match(u *config.URL, text string) (bool, error) {
 	re, utf, err := compile(u.Regex.V, u.Options)
-	if err != nil || u.MinOffset.V > len(text) {
+	if err != nil {
 		return false, err
+	}
+	return find(re, utf, u, text)
+}
+
+// find is match with the results of compile.
+func find(re *regexp2.Regexp, utf bool, u *config.URL, text string) (bool, error) {
+	if u.MinOffset.V > len(text) {
+		return false, nil
 	}
 	from := u.MinOffset.V
 	if utf { // a match is placed by characters, the offsets of the file count bytes
@@ -82,15 +91,49 @@ func match(u *config.URL, text string) (bool, error) {
 	return !u.MaxOffset.Set || at <= u.MaxOffset.V, nil
 }
 
-// JudgePatterns finds each regex that the checks cannot use: its servers would be down for good.
+// JudgePatterns finds each regex that the checks cannot use: its servers would be down for good. It warns about one
+// that matches a status line, whatever the page says.
 func JudgePatterns(cfg *config.Config) (out config.Diagnostics) {
 	for _, p := range cfg.Patterns() {
-		if _, _, err := compile(p.V, p.Options); err != nil {
+		re, utf, err := compile(p.V, p.Options)
+		if err != nil {
 			out = append(out, config.Diagnostic{Severity: config.Error, Code: "bad-regex", Pos: p.Pos,
 				Keyword: "regex",
 				Message: fmt.Sprintf("regex %q cannot be used: %v", p.V, err),
 				Hint:    "use PCRE2 syntax; recursion, (?|...), (*VERB) and (?C) are not supported"})
+			continue
 		}
+		matches := func(text string) bool {
+			found, _ := find(re, utf, p.URL, text)
+			return found
+		}
+		lines := statusLines(p.URL)
+		i := slices.IndexFunc(lines, func(line string) bool { return matches(line + "\r\n") })
+		if i < 0 || matches("x") { // a pattern such as . only asks whether there is a body
+			continue
+		}
+		effect, page := "passes", "a healthy"
+		if p.URL.NoMatch {
+			effect, page = "fails", "a faulty"
+		}
+		out = append(out, config.Diagnostic{Severity: config.Warning, Code: "no-effect", Pos: p.Pos, Keyword: "regex",
+			Message: fmt.Sprintf("regex %q matches the status line %q, so any page %s if it arrives together with "+
+				"its headers", p.V, lines[i], effect),
+			Hint: fmt.Sprintf("match text that only %s page contains; to test the status, use status_code", page)})
 	}
 	return out
+}
+
+// statusLines returns the usual status lines of the responses that a url accepts.
+func statusLines(u *config.URL) (lines []string) {
+	accepted := u.Codes
+	if len(accepted) == 0 {
+		accepted = [][2]int{{http.StatusOK, http.StatusOK}}
+	}
+	for _, codes := range accepted {
+		for _, version := range []string{"1.1", "1.0"} {
+			lines = append(lines, fmt.Sprintf("HTTP/%s %d %s", version, codes[0], http.StatusText(codes[0])))
+		}
+	}
+	return lines
 }

@@ -12,6 +12,7 @@ import (
 	"math"
 	"net/http"
 	"net/http/httputil"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -239,10 +240,21 @@ type rawBody struct {
 	body
 	head    []byte
 	started bool
+	joined  bool // the read that ended the headers also held body bytes
 }
 
 // found reports whether keepalived would have found the end of the headers.
 func (b *rawBody) found() bool { return b != nil && b.started }
+
+// searched returns the body with the text that keepalived searches. That includes the status line and the headers
+// only if they arrived together with the start of the body.
+func (b *rawBody) searched() *body {
+	whole := b.body
+	if b.joined && b.keepText {
+		whole.text = slices.Concat(b.head, b.text)
+	}
+	return &whole
+}
 
 func (b *rawBody) add(p []byte) {
 	if !b.started {
@@ -254,7 +266,7 @@ func (b *rawBody) add(p []byte) {
 		if head, p, b.started = bytes.Cut(b.head, []byte("\r\n\r\n")); !b.started {
 			return
 		}
-		b.head, b.hashed = b.head[:len(b.head)-len(p)], rawLength(string(head))
+		b.head, b.hashed, b.joined = b.head[:len(b.head)-len(p)], rawLength(string(head)), len(p) > 0
 	}
 	_, _ = b.Write(p)
 }

@@ -4,11 +4,14 @@ import (
 	"bufio"
 	"bytes"
 	"crypto/md5"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"regexp"
 	"strconv"
+	"syscall"
 	"testing"
 	"testing/iotest"
 
@@ -69,6 +72,73 @@ func FuzzResponse(f *testing.F) {
 		}
 	})
 }
+
+// FuzzPage lets a response arrive in any pieces and end in any way, for every kind of expectation. A regex must agree
+// with keepalived's: a check passes if keepalived's does, and never on text that is neither there nor in the body.
+func FuzzPage(f *testing.F) {
+	for _, seed := range []string{
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1;x=y\r\nO\r\n1\r\nK\r\n0\r\nX: y\r\n\r\n",
+		"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nsick OK", "HTTP/1.0 200 OK\r\n\r\nsick",
+		"HTTP/1.1 103 x\r\n\r\nHTTP/1.0 200\nContent-Length:\n 2\n\nOK", "HTTP/1.1 200 x\r\nX: ~\r\n\r\n~",
+	} {
+		for mode := range uint8(12) {
+			f.Add([]byte(seed), []byte{19, 1}, mode)
+		}
+	}
+	f.Fuzz(func(t *testing.T, data, sizes []byte, mode uint8) {
+		// A tilde stands for more than a buffer, so that short inputs reach the limits.
+		data = bytes.Replace(data, []byte("~"), bytes.Repeat([]byte("~"), pieceSize+1), 20)
+		c, u := &config.Check{Kind: "HTTP_GET"}, &config.URL{NoMatch: mode%4 == 1}
+		switch mode % 4 {
+		case 0, 1:
+			u.Regex.V = "OK"
+		case 2:
+			u.Digest.V = fmt.Sprintf("%x", md5.Sum([]byte("OK")))
+		}
+		end := []error{io.EOF, os.ErrDeadlineExceeded, syscall.ECONNRESET}[mode/4%3]
+		head, body, found := bytes.Cut(data, []byte("\r\n\r\n"))
+		searched := data // by keepalived
+		var pieces []io.Reader
+		rest := data
+		for _, n := range sizes {
+			piece := rest[:min(int(n), len(rest))]
+			pieces, rest = append(pieces, bytes.NewReader(piece)), rest[len(piece):]
+			if len(rest) == len(body) {
+				searched = body
+			}
+		}
+		if len(body) == 0 {
+			searched = nil
+		}
+		from := io.MultiReader(append(pieces, bytes.NewReader(rest), endsWith{end})...)
+		resp, err := readResponse(from, bufio.NewReaderSize(nil, pieceSize), u, u.Digest.V != "")
+		if err != nil {
+			return
+		}
+		r := judge(t.Context(), c, u, resp)
+		if r.Detail == "" || resp.decoded.size > int64(len(data)) {
+			t.Errorf("%+v after %d bytes of the body", r, resp.decoded.size)
+		}
+		if u.Regex.V == "" || !found || !keepalivedStatus.Match(head) || len(data) >= pieceSize {
+			return
+		}
+		there := bytes.Contains(searched, []byte("OK"))
+		if there != u.NoMatch && errors.Is(end, io.EOF) && !r.OK {
+			t.Errorf("keepalived passes %q: %s", searched, r.Detail)
+		}
+		if r.OK && !u.NoMatch && !there && !bytes.Contains(resp.decoded.text, []byte("OK")) {
+			t.Errorf("passed, but keepalived searches only %q", searched)
+		}
+		if r.OK && u.NoMatch && there && len(sizes) == 0 {
+			t.Errorf("passed, but keepalived finds the pattern in %q", searched)
+		}
+	})
+}
+
+// endsWith is a connection that has ended.
+type endsWith struct{ err error }
+
+func (e endsWith) Read([]byte) (int, error) { return 0, e.err }
 
 // A Batch evaluates every response with this code, so its allocations add to the CPU time of each check.
 func TestResponseAllocations(t *testing.T) {

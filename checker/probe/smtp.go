@@ -55,7 +55,7 @@ func smtp(ctx context.Context, _ Host, c *config.Check) checker.Result {
 func greet(ctx context.Context, c *config.Check) checker.Result {
 	t, hangUp, err := converse(ctx, c)
 	if err != nil {
-		return failed("%s", words(ctx, err, c))
+		return failure(ctx, c, "", err)
 	}
 	defer hangUp()
 	if err := replied(t, 220); err != nil {

@@ -20,7 +20,7 @@ var _ = register("TCP_CHECK", tcp)
 func tcp(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	conn, err := dial(ctx, c)
 	if err != nil {
-		return failed("%s", words(ctx, err, c))
+		return failure(ctx, c, "", err)
 	}
 	// The server may have gone between the handshake and now; it has answered all the same.
 	_ = conn.Close()

@@ -8,7 +8,10 @@ import (
 	"net"
 	"os"
 	"strings"
+	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"quorate/checker"
 	"quorate/config"
@@ -20,8 +23,9 @@ var _ = register("UDP_CHECK", datagram)
 const defaultPayload = "keepalived check - keepalived ch"
 
 // sendDatagram returns a socket on which replies can be read for one connect_timeout.
-func sendDatagram(ctx context.Context, c *config.Check, payload []byte) (conn net.Conn, hangUp func(), err error) {
-	if conn, err = dialer(c, "udp").DialContext(ctx, "udp", c.Target().String()); err != nil {
+func sendDatagram(ctx context.Context, d *net.Dialer, c *config.Check,
+	payload []byte) (conn net.Conn, hangUp func(), err error) {
+	if conn, err = d.DialContext(ctx, "udp", c.Target().String()); err != nil {
 		return nil, nil, err
 	}
 	_ = conn.SetDeadline(time.Now().Add(c.ConnectTimeout.V))
@@ -36,6 +40,26 @@ func sendDatagram(ctx context.Context, c *config.Check, payload []byte) (conn ne
 	}, nil
 }
 
+// withICMPErrors makes a dialer's sockets report every ICMP error. By default, Linux hides those that may be temporary,
+// such as "host unreachable" after a failed ARP or ND lookup (udp(7), ip(7)).
+func withICMPErrors(d *net.Dialer) *net.Dialer {
+	bind := d.Control
+	d.Control = func(network, address string, conn syscall.RawConn) (err error) {
+		level, option := unix.SOL_IP, unix.IP_RECVERR
+		if network == "udp6" {
+			level, option = unix.SOL_IPV6, unix.IPV6_RECVERR
+		}
+		if cerr := conn.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), level, option, 1) }); cerr != nil {
+			return cerr
+		}
+		if err != nil || bind == nil {
+			return err
+		}
+		return bind(network, address, conn)
+	}
+	return d
+}
+
 // datagram sends one. Without require_reply a server is down only if it, or a router, says that
 // nobody is there: silence is good then, as to keepalived.
 func datagram(ctx context.Context, _ Host, c *config.Check) checker.Result {
@@ -46,9 +70,12 @@ func datagram(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	if len(payload) == 0 {
 		payload = []byte(defaultPayload)
 	}
-	conn, hangUp, err := sendDatagram(ctx, c, payload)
+	conn, hangUp, err := sendDatagram(ctx, withICMPErrors(dialer(c, "udp")), c, payload)
+	if errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.EADDRINUSE) {
+		return failed("%s", words(ctx, err, c)) // unlike other checks, also in keepalived
+	}
 	if err != nil {
-		return failed("%s", words(ctx, err, c))
+		return failure(ctx, c, "", err)
 	}
 	defer hangUp()
 	reply := make([]byte, 65536)

@@ -17,13 +17,13 @@ const (
 	codeSourceMoves   = "check-source-moves" // it has that only while it owns a virtual address
 )
 
-// binds looks for the addresses and interfaces that health checks ask from. Without them every
-// attempt fails, as in keepalived.
+// binds looks for the addresses and interfaces that health checks ask from. Without them no
+// attempt can start.
 func binds(cfg *config.Config, have map[string][]netip.Prefix, name string) (out config.Diagnostics) {
 	if cfg.Global.DynamicInterfaces.V {
 		return nil // it may come later
 	}
-	const down = "so the health checks that bind to it would fail"
+	const down = "so the health checks that bind to it could not run"
 	there := map[string]bool{}
 	for dev, list := range have {
 		there["bind_if "+dev] = true
@@ -46,7 +46,7 @@ func binds(cfg *config.Config, have map[string][]netip.Prefix, name string) (out
 		case floating[key]:
 			d.Code = codeSourceMoves
 			d.Message = fmt.Sprintf("the health checks use VIP %[1]s as their source address, so they "+
-				"fail whenever %[2]s is a backup", s.V, name)
+				"cannot run whenever %[2]s is a backup", s.V, name)
 			d.Hint = "add ha_suspend to the virtual_server, or use an address that the director always has"
 		case s.Keyword == "bind_if":
 			d.Message = fmt.Sprintf("%s has no interface %q, %s", name, s.V, down)

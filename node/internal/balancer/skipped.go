@@ -11,7 +11,7 @@ import (
 )
 
 // skip says why this host cannot run a check: a MISC_CHECK's program cannot be started, or another
-// kind of check may not read its files.
+// kind of check may not read its files, or lacks its source address, port or interface.
 type skip struct {
 	why   string
 	since time.Duration
@@ -34,9 +34,10 @@ func (cs *checks) skippedConditions(services []*service) (out []event.Condition)
 		return nil
 	}
 	type group struct {
-		skip   // the oldest
-		effect string
-		checks int
+		skip    // the oldest
+		effect  string
+		checks  int
+		program bool
 	}
 	groups := map[string]group{}
 	for c := range checksOf(services...) {
@@ -51,15 +52,20 @@ func (cs *checks) skippedConditions(services []*service) (out []event.Condition)
 		if !seen || c.skipped.since < g.since {
 			g.skip = *c.skipped
 		}
-		groups[subject] = group{g.skip, effect, g.checks + 1}
+		groups[subject] = group{g.skip, effect, g.checks + 1, c.cfg.Misc != nil}
 	}
 	for _, subject := range slices.Sorted(maps.Keys(groups)) {
 		g := groups[subject]
 		why, _, _ := strings.Cut(g.why, event.PolicyLacks) // the remedy quotes the missing line
+		todo := event.StartRemedy(g.why)
+		if !g.program && event.PolicyLine(g.why) == "" {
+			todo = "correct bindto, bind_port or bind_if, or free this host's sockets; if bindto is a VIP, add " +
+				"ha_suspend to the virtual_server"
+		}
 		out = append(out, event.Condition{Kind: event.EventCheckDisabled, Subject: subject, SinceAt: g.since,
 			Text: fmt.Sprintf("%s cannot run, so the affected real servers %s. Cause: %s",
 				event.Plural(g.checks, "check"), g.effect, strings.TrimPrefix(why, "cannot be started: ")),
-			Todo: event.StartRemedy(g.why)})
+			Todo: todo})
 	}
 	return out
 }
