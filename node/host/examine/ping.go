@@ -2,6 +2,8 @@ package examine
 
 import (
 	"context"
+	"net"
+	"net/netip"
 	"time"
 
 	probing "github.com/prometheus-community/pro-bing"
@@ -21,6 +23,12 @@ var sizes = []int{8950, 8900, 1500, 1492, 1480, 1476, 1450, 1420, 1400, 1350, 13
 
 // try finds how large packets may be on the way to another director.
 func try(ctx context.Context, p *doctor.Path) {
+	// pro-bing repeats a send for ever if a prohibit route refuses it. Connecting looks up the route, and sends nothing.
+	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(p.Addr, 9)))
+	if err != nil {
+		return
+	}
+	_ = conn.Close()
 	headers := 28 // of IPv4 and ICMP
 	if p.Addr.Is6() {
 		headers = 48
@@ -29,7 +37,7 @@ func try(ctx context.Context, p *doctor.Path) {
 		e := probing.New(p.Addr.String())
 		e.Count, e.Interval, e.RecordRtts, e.Timeout = count, pingEvery, false, pingLimit+time.Duration(count)*pingEvery
 		e.Size = size - headers
-		e.SetLogger(nil)
+		e.SetLogger(probing.NoopLogger{})
 		e.SetPrivileged(true)
 		e.SetDoNotFragment(true)
 		if e.RunWithContext(ctx) != nil { // too large for this interface, or for what is known of the way
