@@ -67,7 +67,7 @@ func MasterDownAt(i *config.Instance, priority int) time.Duration {
 // CheckTime is the longest time that a health check needs to notice a change.
 func CheckTime(c *config.Check) time.Duration { return invariant.CheckTime(c) }
 
-// OverTCP reports whether a type of health check is simulated.
+// OverTCP reports whether a type of health check is simulated, and connects to its server.
 func OverTCP(kind string) bool { return invariant.OverTCP(kind) }
 
 // Names that earlier releases exported from this package.

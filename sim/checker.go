@@ -222,23 +222,41 @@ func (d *daemon) tellPresent() {
 // scriptProbe is how long a probe lasts that is no connection.
 const scriptProbe = time.Millisecond
 
-// probe runs one attempt of a check. A TCP_CHECK needs the connection, and other checks over TCP need
-// a response. Checks that are not simulated pass, which is logged once.
+// probe runs one attempt of a check. Every exchange is carried by simulated TCP. Checks that are not simulated pass,
+// which is logged once.
 func (d *daemon) probe(c *worker, a node.RunProbe) {
-	done := func(r kernel.Result) {
+	done := func(r checker.Result) {
 		if d.checks == c {
-			d.feedWorker(node.ProbeResult{ID: a.ID, Result: checker.Result{OK: r.OK, Detail: r.Detail}})
+			d.feedWorker(node.ProbeResult{ID: a.ID, Result: r})
 		}
 	}
-	if OverTCP(a.Check.Kind) {
-		d.k.Dial(kernel.Dialer{Remote: a.Check.Target(), Source: a.Check.BindTo.V, Timeout: a.Check.ConnectTimeout.V,
-			Request: a.Check.Kind != "TCP_CHECK", RetrySYN: true, Done: done})
+	if need := invariant.NeedOf(a.Check); need != invariant.NeedsNothing {
+		dialer := kernel.Dialer{Remote: a.Check.Target(), Source: a.Check.BindTo.V, Timeout: a.Check.ConnectTimeout.V,
+			Request: need != invariant.NeedsConnection, RetrySYN: OverTCP(a.Check.Kind),
+			Done: func(r kernel.Result) { done(probeResult(a.Check, need, r)) }}
+		if need == invariant.NeedsHost {
+			dialer.Remote = netip.AddrPortFrom(dialer.Remote.Addr(), 0) // which every host refuses
+		}
+		d.k.Dial(dialer)
 		return
 	}
 	if d.k.Drops()["not simulated: "+a.Check.Kind] == 0 {
 		d.notSimulated(a.Check.Kind, ", it always succeeds")
 	}
-	d.w.after(scriptProbe, func() { done(kernel.Result{OK: true, Detail: "not simulated"}) })
+	d.w.after(scriptProbe, func() { done(checker.Result{OK: true, Detail: "not simulated"}) })
+}
+
+// probeResult is what package probe makes of such an exchange.
+func probeResult(c *config.Check, need invariant.Need, r kernel.Result) checker.Result {
+	switch {
+	case need == invariant.NeedsHost && r.Cause == kernel.Refused:
+		return checker.Result{OK: true, Detail: "answered"}
+	case need == invariant.NeedsNoError && r.Cause == kernel.TimedOut:
+		return checker.Result{OK: true, Detail: "no ICMP error within " + c.ConnectTimeout.V.String()}
+	case r.Cause == kernel.NoSource && c.Kind != "UDP_CHECK":
+		return checker.Result{Detail: r.Detail, Skipped: true, Silent: true}
+	}
+	return checker.Result{OK: r.OK, Detail: r.Detail}
 }
 
 // waysOf are the cards that lead to real servers. Those behind a router are on none of them.

@@ -10,8 +10,6 @@ import (
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node"
-	"quorate/sim/internal/kernel"
-	"quorate/sim/wire"
 )
 
 // S5: whenever a checker worker is idle, the IPVS table matches its configuration and probe results.
@@ -76,8 +74,11 @@ func (o *Services) Saw(now time.Duration, ev node.Event) {
 		o.configured(ev.Config)
 	case node.ProbeResult:
 		if p := o.checks[ev.ID]; p != nil && p.probing {
-			p.probing, p.failed = false, !ev.OK
-			if !o.shared() {
+			if p.probing = false; ev.Silent {
+				p.failures = 0
+				return
+			}
+			if p.failed = !ev.OK; !o.shared() {
 				p.answered(ev.OK)
 				o.count(p.service)
 			}
@@ -457,31 +458,3 @@ func CheckTime(c *config.Check) time.Duration {
 	return max(c.DelayLoop.V, c.Warmup.V) + c.DelayLoop.V + 2*round + c.ConnectTimeout.V + time.Second
 }
 
-// OverTCP reports whether a type of check is simulated. All others always pass.
-func OverTCP(kind string) bool {
-	return slices.Contains([]string{"TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK"}, kind)
-}
-
-// passes reports whether a director's check would pass now, and whether that is certain.
-func (j *Checker) passes(h *Host, c *config.Check) (good, known bool) {
-	const class = wire.ClassTCP | wire.ClassARP
-	if !OverTCP(c.Kind) {
-		return true, true
-	}
-	addr := c.ConnectIP.V
-	i := slices.IndexFunc(j.hosts, func(s *Host) bool { return s.Server && s.BootsWith(addr) })
-	if i < 0 {
-		return false, !slices.ContainsFunc(j.hosts, func(x *Host) bool { return x.Local(addr) })
-	}
-	to := j.hosts[i]
-	segment, routed := h.SegmentTo(addr)
-	if !to.On() || !routed {
-		return false, true
-	}
-	if lossy(h, to, segment, class) {
-		return false, false
-	}
-	state, steady := to.Serves(uint16(c.ConnectPort.V))
-	return h.Reaches(to.View, segment, class) && to.Reaches(h.View, segment, class) &&
-		(state == kernel.ServerUp || state == kernel.ServerHang && c.Kind == "TCP_CHECK"), steady
-}

@@ -39,7 +39,21 @@ type Result struct {
 	OK     bool
 	Detail string // worded as in package probe
 	Server string // the host that responded
+	Cause  Cause
 }
+
+// Cause tells apart the failures that some health checks do not hold against a server.
+type Cause uint8
+
+// The causes of a Result.
+const (
+	OtherCause Cause = iota
+	Refused          // the host answered that the port is closed
+	TimedOut
+	NoSource // Dialer.Source is not on this host
+)
+
+var refused = Result{Detail: "connection refused", Cause: Refused}
 
 // Conn is an outgoing connection.
 type Conn struct {
@@ -62,18 +76,18 @@ const maxServerName = 64
 // Dial opens a connection. It returns nil if the attempt fails without sending a packet.
 func (k *Kernel) Dial(d Dialer) *Conn {
 	next := k.nextHop(d.Remote.Addr())
-	n, refusal := k.route(next), ""
+	n, refusal := k.route(next), Result{}
 	switch {
-	case n == nil:
-		refusal = "network is unreachable"
 	case d.Source.IsValid() && !k.Local(d.Source):
-		refusal = fmt.Sprintf("source address %v is not on this host", d.Source)
+		refusal = Result{Detail: fmt.Sprintf("source address %v is not on this host", d.Source), Cause: NoSource}
+	case n == nil:
+		refusal.Detail = "network is unreachable"
 	case k.Local(d.Remote.Addr()):
-		refusal = "connection refused" // nothing listens on a director
+		refusal = refused // nothing listens on a director
 	}
-	if refusal != "" {
+	if refusal.Detail != "" {
 		done := d.Done
-		k.net.sched.After(0, func() { done(Result{Detail: refusal}) })
+		k.net.sched.After(0, func() { done(refusal) })
 		return nil
 	}
 	if k.port++; k.port < firstPort || k.port > lastPort {
@@ -94,7 +108,7 @@ func (k *Kernel) Dial(d Dialer) *Conn {
 	}
 	k.net.sched.After(c.Timeout, func() {
 		if !c.streaming() && k.dials[c.local] == c {
-			c.Close(Result{Detail: "no answer within " + c.Timeout.String()})
+			c.Close(Result{Detail: "no answer within " + c.Timeout.String(), Cause: TimedOut})
 		}
 	})
 	return c
@@ -139,7 +153,7 @@ func (c *Conn) input(t wire.TCP, data []byte) {
 	case t.Flags&wire.RST != 0 && c.connected:
 		c.Close(Result{Detail: "connection reset"})
 	case t.Flags&wire.RST != 0:
-		c.Close(Result{Detail: "connection refused"})
+		c.Close(refused)
 	case t.Flags&(wire.SYN|wire.ACK) == wire.SYN|wire.ACK && !c.connected:
 		c.connected = true
 		switch {
@@ -173,7 +187,7 @@ func (k *Kernel) inputTCP(n *NIC, f *wire.Frame) {
 		return
 	}
 	state := ServerRefuse
-	if k.server {
+	if k.server && t.Dst != 0 { // nothing can listen on port 0
 		state, _ = k.Serves(t.Dst)
 	}
 	var out wire.TCP
