@@ -38,9 +38,8 @@ type facts struct {
 	// real servers of the open virtual_server without a check, and where the first of them is
 	unchecked   int
 	uncheckedAt Pos
-	exposed     map[FileName]bool // files whose permissions were looked at
-	names       map[string]Pos    // "keyword name" of named blocks
-	vips        map[netip.Addr]Pos
+	exposed     map[FileName]bool      // files whose permissions were looked at
+	names       map[string]Pos         // "keyword name" of named blocks
 	servers     map[netip.AddrPort]Pos // of the open virtual_server, when it has many
 	seen        map[serviceKey]Pos
 	named       map[string]Pos  // services by mark or group
@@ -145,17 +144,19 @@ func (d *decoder) checkStrict() {
 }
 
 func (d *decoder) checkAddresses() {
-	seen := map[netip.Addr]string{}
+	seen := map[ScopedAddr]string{}
 	for _, i := range d.cfg.Instances {
-		for _, list := range [][]Address{i.VIPs, i.ExcludedVIPs} {
-			for _, a := range list {
-				if owner, ok := seen[a.Prefix.Addr()]; ok {
-					d.Warnf(a.Pos, "duplicate-address", "virtual_ipaddress",
-						"list the VIP in one instance only", "%s also belongs to %s", a.Prefix.Addr(), owner)
-					continue
-				}
-				seen[a.Prefix.Addr()] = fmt.Sprintf("vrrp_instance %s at %s", i.Name, a.Pos)
+		var first []Address // an instance may have an address on several interfaces
+		for _, a := range i.Addresses() {
+			if owner, ok := seen[i.Scoped(a)]; ok {
+				d.Warnf(a.Pos, "duplicate-address", "virtual_ipaddress",
+					"list the VIP in one instance only", "%s also belongs to %s", a.Prefix.Addr(), owner)
+			} else {
+				first = append(first, a)
 			}
+		}
+		for _, a := range first {
+			seen[i.Scoped(a)] = fmt.Sprintf("vrrp_instance %s at %s", i.Name, a.Pos)
 		}
 	}
 }

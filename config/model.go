@@ -122,7 +122,7 @@ type Global struct {
 	NotifyScriptTimeout Value[time.Duration]
 	// NotifyInOrder makes each notify script wait for the end of the previous one. keepalived has no such keyword.
 	NotifyInOrder Value[bool]
-	LinkDelays          []LinkDelay // interface_up_down_delays
+	LinkDelays    []LinkDelay // interface_up_down_delays
 }
 
 // LinkDelay is a line of interface_up_down_delays: how long a change of a link must last before it

@@ -465,13 +465,19 @@ func (x *crossCheck) numbers() {
 // addresses finds a virtual IP that two directors hold under different VRIDs: the two
 // would never hear of each other.
 func (x *crossCheck) addresses() {
-	seen := map[netip.Addr]placed{}
+	seen := map[ScopedAddr]placed{}
 	for _, node := range x.nodes {
 		for _, i := range x.configs[node].Instances {
 			for _, a := range i.Addresses() {
-				old, ok := seen[a.Prefix.Addr()]
+				old, ok := seen[i.Scoped(a)]
 				if !ok {
-					seen[a.Prefix.Addr()] = placed{node, i}
+					seen[i.Scoped(a)] = placed{node, i}
+					continue
+				}
+				// One name may mean different links on two directors. It does if this one has the
+				// other instance too, with the address on another interface.
+				if i.Scoped(a).Link != "" && slices.ContainsFunc(x.configs[node].Instances,
+					func(o *Instance) bool { return o.Name == old.Name && o.Has(a.Prefix.Addr()) }) {
 					continue
 				}
 				if old.node != node && old.Name != i.Name && old.VRID.V != i.VRID.V {

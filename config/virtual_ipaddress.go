@@ -197,38 +197,86 @@ const maxVIPs = 255
 
 func addressList(list func(*decoder) *[]Address, kw string) setter {
 	return func(d *decoder, item *syntax.Stmt) {
-		a, ok := d.addressLine(item, kw)
-		if !ok {
-			return
+		if a, ok := d.addressLine(item, kw); ok {
+			l := list(d)
+			*l = append(*l, a)
 		}
-		l := list(d)
-		if at, ok := d.facts.vips[a.Prefix.Addr()]; ok {
-			d.Warnf(a.Pos, "duplicate-address", kw, "delete this line",
-				"%s is already listed at %s; this line is ignored", a.Prefix.Addr(), at)
-			return
-		}
-		if d.facts.vips == nil {
-			d.facts.vips = map[netip.Addr]Pos{}
-		}
-		d.facts.vips[a.Prefix.Addr()] = a.Pos
-		if kw == "virtual_ipaddress" {
-			if len(*l) == maxVIPs {
-				d.Errorf(a.Pos, "out-of-range", kw,
-					"move the remaining addresses to virtual_ipaddress_excluded",
-					"an advert carries at most %d addresses", maxVIPs)
-			}
-			if len(*l) > 0 && (*l)[0].Prefix.Addr().Is4() != a.Prefix.Addr().Is4() {
-				d.Errorf(a.Pos, "mixed-families", kw,
-					"move it to virtual_ipaddress_excluded, or to a separate instance",
-					"%s is not in the same address family as the first VIP (%s). An advert cannot mix "+
-						"IPv4 and IPv6, so keepalived ignores this line",
-					a.Prefix.Addr(), (*l)[0].Prefix.Addr())
-				return
-			}
-		}
-		*l = append(*l, a)
 	}
 }
+
+// closeAddresses drops the lines of an instance that repeat an address on one interface, and those
+// that an advert cannot carry. It needs the whole block, because "interface" may come last.
+func (d *decoder) closeAddresses(i *Instance) {
+	type place struct {
+		addr netip.Addr
+		dev  string
+	}
+	seen := map[place]Pos{}
+	repeats := func(a Address, kw string) bool {
+		key := place{a.Prefix.Addr(), i.DevOf(a)}
+		at, is := seen[key]
+		if is {
+			d.Warnf(a.Pos, "duplicate-address", kw, "delete this line",
+				"%s is already listed at %s; this line is ignored", key.addr, at)
+		} else {
+			seen[key] = a.Pos
+		}
+		return is
+	}
+	const kw = "virtual_ipaddress"
+	lines := i.VIPs
+	i.VIPs = nil
+	for _, a := range lines {
+		if repeats(a, kw) {
+			continue
+		}
+		if len(i.VIPs) == maxVIPs {
+			d.Errorf(a.Pos, "out-of-range", kw, "move the remaining addresses to virtual_ipaddress_excluded",
+				"an advert carries at most %d addresses", maxVIPs)
+		}
+		if first := lines[0].Prefix.Addr(); first.Is4() != a.Prefix.Addr().Is4() {
+			d.Errorf(a.Pos, "mixed-families", kw,
+				"move it to virtual_ipaddress_excluded, or to a separate instance",
+				"%s is not in the same address family as the first VIP (%s). An advert cannot mix "+
+					"IPv4 and IPv6, so keepalived ignores this line", a.Prefix.Addr(), first)
+			continue
+		}
+		i.VIPs = append(i.VIPs, a)
+	}
+	lines, i.ExcludedVIPs = i.ExcludedVIPs, nil
+	for _, a := range lines {
+		if !repeats(a, "virtual_ipaddress_excluded") {
+			i.ExcludedVIPs = append(i.ExcludedVIPs, a)
+		}
+	}
+}
+
+// DevOf returns the interface that a VIP of the instance is configured on. For a VIP on the
+// instance's virtual interface, that is the parent.
+func (i *Instance) DevOf(a Address) string {
+	if a.Dev == "" || i.UseVMAC != nil && a.Dev == i.UseVMAC.Name {
+		return i.Interface.V
+	}
+	return a.Dev
+}
+
+// ScopedAddr identifies a VIP on a host. A link-local address is unique only on its link (RFC 4007
+// 5), so fe80::1 on eth1 and fe80::1 on eth2 are two VIPs.
+type ScopedAddr struct {
+	Addr netip.Addr
+	Link string // empty unless Addr is link-local
+}
+
+// ScopedOn returns the identity of an address on an interface.
+func ScopedOn(a netip.Addr, dev string) ScopedAddr {
+	if !a.IsLinkLocalUnicast() {
+		dev = ""
+	}
+	return ScopedAddr{a, dev}
+}
+
+// Scoped returns the identity of a VIP of the instance.
+func (i *Instance) Scoped(a Address) ScopedAddr { return ScopedOn(a.Prefix.Addr(), i.DevOf(a)) }
 
 // What a reload must not touch: two lines that ask the kernel for the same, however they are
 // written and whoever tracks it.

@@ -74,7 +74,6 @@ func openInstance(d *decoder, s *syntax.Stmt) bool {
 	if !ok {
 		return false
 	}
-	clear(d.facts.vips)
 	d.inst = &Instance{Name: w.Text, Pos: s.Pos}
 	d.cfg.Instances = append(d.cfg.Instances, d.inst)
 	return true
@@ -134,6 +133,7 @@ func closeAuth(d *decoder, s *syntax.Stmt) {
 // closeInstance judges what needs the whole block. What needs the whole file is in decoder.finish.
 func closeInstance(d *decoder, s *syntax.Stmt) {
 	i := d.inst
+	d.closeAddresses(i)
 	written := func(kw string) bool {
 		return slices.ContainsFunc(s.Children,
 			func(child *syntax.Stmt) bool { return child.Keyword() == kw || d.meant(child) == kw })

@@ -161,9 +161,10 @@ func (d *dialect) checkPeer(p Packet) error {
 	return nil
 }
 
-// noteForm counts kinds of checksums, and remembers which peers need the old one.
+// noteForm counts kinds of checksums, and remembers which forms the other routers need.
 func (i *Instance) noteForm(src netip.Addr) {
 	d := i.rx.format
+	d.noteRepeats(i.rx.Addrs)
 	switch {
 	case d.cfg.Version != 3 || !src.Is4():
 	case i.rx.Checksum == ChecksumMessage:
@@ -198,29 +199,38 @@ func (d *dialect) checkAddrs(got []netip.Addr) error {
 					"of this instance", len(got), len(d.cfg.Addrs), ip)
 		}
 	}
-	for _, ip := range d.cfg.Addrs {
-		if !slices.Contains(got, ip) {
-			return reject(RejectAddrList, "the VIP lists differ (%d advertised, %d configured): %v is "+
-				"missing from the advert", len(got), len(d.cfg.Addrs), ip)
-		}
-	}
-	return reject(RejectAddrList,
-		"the VIP lists differ (%d advertised, %d configured): the advert lists "+
-			"an address twice", len(got), len(d.cfg.Addrs))
+	missing := slices.IndexFunc(d.cfg.Addrs, func(ip netip.Addr) bool { return !slices.Contains(got, ip) })
+	return reject(RejectAddrList, "the VIP lists differ (%d advertised, %d configured): %v is "+
+		"missing from the advert", len(got), len(d.cfg.Addrs), d.cfg.Addrs[missing])
 }
 
-// sameAddrs compares as sets; own has no duplicates, so equal length and inclusion suffice.
-func sameAddrs(own, got []netip.Addr) bool {
-	if len(own) != len(got) {
-		return false
+// sameAddrs compares as sets. A list repeats an address that is on several interfaces.
+func sameAddrs(a, b []netip.Addr) bool {
+	return slices.Equal(a, b) || includes(a, b) && includes(b, a)
+}
+
+func includes(list, part []netip.Addr) bool {
+	return !slices.ContainsFunc(part, func(ip netip.Addr) bool { return !slices.Contains(list, ip) })
+}
+
+// noteRepeats makes adverts list an address that is on several interfaces as the last sender does.
+// keepalived demands it once per interface, and earlier releases of quorate only once.
+func (d *dialect) noteRepeats(got []netip.Addr) {
+	if once := len(got) < len(d.cfg.Addrs); once != d.listOnce && sameAddrs(d.cfg.Addrs, got) {
+		d.listOnce, d.out = once, nil
 	}
-	if slices.Equal(own, got) {
-		return true
+}
+
+// advertised returns the address list of an advert.
+func (d *dialect) advertised() []netip.Addr {
+	if !d.listOnce {
+		return d.cfg.Addrs
 	}
-	for _, ip := range own {
-		if !slices.Contains(got, ip) {
-			return false
+	var list []netip.Addr
+	for _, ip := range d.cfg.Addrs {
+		if !slices.Contains(list, ip) {
+			list = append(list, ip)
 		}
 	}
-	return true
+	return list
 }

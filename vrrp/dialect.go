@@ -21,6 +21,7 @@ type dialect struct {
 	seq      uint32        // AH: the highest sequence number seen or sent
 	seqOurs  bool          // AH: seq was sent by us and received from nobody
 	oldPeers []bool        // which of Config.Peers use the old checksum
+	listOnce bool          // see noteRepeats
 	out      []outgoing
 	spoken   bool // an owner sends adverts like this as well
 }
@@ -50,6 +51,7 @@ func (d *dialect) use(cfg Config) {
 		d.key = NewAHKey(cfg.AuthPass)
 	}
 	d.takeKeys()
+	d.listOnce = d.listOnce && slices.Equal(old.Addrs, cfg.Addrs)
 	d.oldPeers = make([]bool, len(cfg.Peers))
 	d.out = nil
 }

@@ -446,7 +446,7 @@ func (i *Instance) reconfigure(cfg Config, keep bool) {
 	if wasMaster {
 		i.advertiseNow()
 		i.push(Acquire{})
-		if !sameAddrs(old.Addrs, cfg.Addrs) {
+		if len(old.Addrs) != len(cfg.Addrs) || !sameAddrs(old.Addrs, cfg.Addrs) {
 			i.announceBlock()
 		}
 		if old.GARP.MasterRefresh != cfg.GARP.MasterRefresh {

@@ -37,7 +37,7 @@ func (i *Instance) encode(d *dialect, prio uint8) []outgoing {
 	a := Advert{
 		Version: d.cfg.Version, VRID: d.cfg.VRID, Priority: prio,
 		AuthType: d.cfg.AuthType, AuthData: d.password,
-		Interval: d.cfg.AdvertInt, Addrs: d.cfg.Addrs, Empty: d.cfg.NoAddrs,
+		Interval: d.cfg.AdvertInt, Addrs: d.advertised(), Empty: d.cfg.NoAddrs,
 	}
 	if !d.unicast() {
 		dst := cmp.Or(d.cfg.McastDst, Group(d.cfg.ip6()))

@@ -99,7 +99,7 @@ func validateAddrs(what string, cfg Config, list []netip.Addr) (errs []error) {
 			"virtual_ipaddress_excluded", len(list))
 		return errs
 	}
-	for i, ip := range list {
+	for _, ip := range list {
 		switch {
 		case !ip.IsValid() || ip.Is4In6() || ip.Zone() != "":
 			bad("%v is not a valid address here; IPv6 zones and IPv4-mapped addresses are not allowed", ip)
@@ -108,8 +108,6 @@ func validateAddrs(what string, cfg Config, list []netip.Addr) (errs []error) {
 		case len(cfg.Addrs) > 0 && ip.Is4() != cfg.Addrs[0].Is4():
 			bad("%v is not in the same address family as %v; use separate instances for IPv4 and IPv6",
 				ip, cfg.Addrs[0])
-		case slices.Contains(list[:i], ip):
-			bad("%v is listed twice", ip)
 		}
 	}
 	return errs

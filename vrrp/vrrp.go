@@ -120,6 +120,7 @@ const (
 //   - A lower priority heard by the MASTER is answered at once (RFC 9568 6.4.3); RFC 5798 kept silent. Not more than
 //     three such answers go out within an advert interval: anyone on the segment can ask for them.
 //   - The address list must match in version 3 as well, in any order, as in keepalived; RFC 9568 leaves it open.
+//     It repeats an address that is on several interfaces, unless the last router heard did not.
 //     Config.AltAddrs and [SetAlternates] name further lists for as long as a change is under way,
 //     [SetMembers] says whose list does not count.
 //   - A learned interval (v3) is bounded, see learnFloor, and forgotten on becoming MASTER and in FAULT.

@@ -181,7 +181,8 @@ func (f *Facts) names() []string {
 func (p *patient) checkLoopback() {
 	p.vips(func(a netip.Addr, dev string, i *config.Instance) {
 		for _, x := range p.Interfaces["lo"].Addrs {
-			if x.Addr() == a && i.Interface.V != "lo" && (dev != "lo" || !p.announced(i)) {
+			if config.ScopedOn(x.Addr(), "lo") == config.ScopedOn(a, dev) && i.Interface.V != "lo" &&
+				(dev != "lo" || !p.announced(i)) {
 				p.add(Critical, "ip addr del "+shellescape.Quote(x.String())+" dev lo",
 					"VIP %s is configured on lo", a).Note =
 					"find what adds the VIP to lo at boot (for example a real server setup script or " +

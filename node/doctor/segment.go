@@ -8,6 +8,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/config"
+	"quorate/node"
 )
 
 func segmentChecks() []Check {
@@ -143,6 +144,20 @@ func (p *patient) free(dev string) string {
 	return "however, all VRIDs are in use on " + dev
 }
 
+// holds reports whether this host has the first VIP of an instance. A link-local one counts only on
+// its own link.
+func (p *patient) holds(i *config.Instance) bool {
+	vip := i.Scoped(i.VIPs[0])
+	if vip.Link == "" {
+		return p.has(vip.Addr)
+	}
+	on := func(dev string) bool {
+		return slices.ContainsFunc(p.Interfaces[dev].Addrs, func(a netip.Prefix) bool { return a.Addr() == vip.Addr })
+	}
+	return on(vip.Link) || slices.ContainsFunc(node.VirtualInterfaces(p.Config),
+		func(v node.VMAC) bool { return v.Parent == vip.Link && on(v.Name) })
+}
+
 func (p *patient) checkAdverts() {
 	if p.Config == nil || !p.Listened || p.OtherVRRP == "" && p.Running == nil {
 		return
@@ -151,7 +166,7 @@ func (p *patient) checkAdverts() {
 		if len(i.UnicastPeers) > 0 || len(i.VIPs) == 0 {
 			continue
 		}
-		owns, others := p.has(i.VIPs[0].Prefix.Addr()), p.owners(i)
+		owns, others := p.holds(i), p.owners(i)
 		switch {
 		case owns && len(others) > 0:
 			f := p.add(Critical, "", "this host holds VIP %s, but %s also sends adverts for that VIP",

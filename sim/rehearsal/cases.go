@@ -169,12 +169,11 @@ func (o *operator) phase(k kind, f *flock, did, text string) phase {
 				p.worst = max(p.worst, sim.MasterDownAt(other, m.status[i.Name].Priority))
 			}
 		}
-		if len(i.Addresses()) == 0 {
+		vips := o.namedVIPs(i)
+		if len(vips) == 0 {
 			p.states = append(p.states, i.Name)
 		}
-		for _, a := range i.Addresses() {
-			p.vips = append(p.vips, a.Prefix.Addr())
-		}
+		p.vips = append(p.vips, vips...)
 	}
 	p.bound = p.bound.Round(time.Second)
 	who := f.owner.name

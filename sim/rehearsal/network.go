@@ -134,7 +134,9 @@ func (o *operator) layOut() error {
 			for _, a := range i.Addresses() {
 				s := o.on(m, cmp.Or(a.Dev, i.Interface.V), nil)
 				ipv6 = ipv6 || a.Prefix.Addr().Is6()
-				o.addVIP(s, i, a.Prefix.Addr())
+				if !o.ambiguous(a.Prefix.Addr()) {
+					o.addVIP(s, i, a.Prefix.Addr())
+				}
 			}
 			for _, t := range slices.Concat(i.TrackIfaces, tracked(i.WeightedIfaces)) {
 				o.on(m, t.V, nil)
@@ -272,6 +274,38 @@ func (o *operator) addVIP(s *segment, i *config.Instance, a netip.Addr) {
 		}
 		v.asked = slices.Contains(s.nets, net)
 	}
+}
+
+// ambiguous reports whether several instances of a director have a link-local address on different
+// links. It then names no single VIP, and may rightly have several owners.
+func (o *operator) ambiguous(a netip.Addr) bool {
+	if !a.IsLinkLocalUnicast() {
+		return false
+	}
+	for _, m := range o.nodes {
+		instances, links := map[string]bool{}, map[string]bool{}
+		for _, i := range m.instances() {
+			for _, v := range i.Addresses() {
+				if v.Prefix.Addr() == a {
+					instances[i.Name], links[i.DevOf(v)] = true, true
+				}
+			}
+		}
+		if len(instances) > 1 && len(links) > 1 {
+			return true
+		}
+	}
+	return false
+}
+
+// namedVIPs returns the addresses by which an instance's owner is recognized, each once.
+func (o *operator) namedVIPs(i *config.Instance) (list []netip.Addr) {
+	for _, v := range i.Addresses() {
+		if a := v.Prefix.Addr(); !o.ambiguous(a) && !slices.Contains(list, a) {
+			list = append(list, a)
+		}
+	}
+	return list
 }
 
 // used reports whether a net is on a segment.

@@ -89,7 +89,7 @@ func (f *Formats) Others() []vrrp.Config { return slices.Concat(f.Dialects.Forme
 // Matches reports whether an advert has the VRID and the VIPs of c in any generation.
 func (f *Formats) Matches(c *config.Instance, a *vrrp.Advert) bool {
 	same := func(l []netip.Addr) bool {
-		return len(l) == len(a.Addrs) &&
+		return !slices.ContainsFunc(a.Addrs, func(x netip.Addr) bool { return !slices.Contains(l, x) }) &&
 			!slices.ContainsFunc(l, func(x netip.Addr) bool { return !slices.Contains(a.Addrs, x) })
 	}
 	return c.VRID.V == int(a.VRID) && (same(Addrs(c.VIPs)) || slices.ContainsFunc(f.Alternates(), same)) ||

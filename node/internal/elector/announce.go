@@ -2,7 +2,6 @@ package elector
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"quorate/config"
@@ -19,9 +18,9 @@ func (i *instance) announce(e *Elector, vips []config.Address, repeat int) {
 	}
 }
 
-// announceNew announces the VIPs that a reload has added to virtual_ipaddress_excluded.
-func (i *instance) announceNew(e *Elector, before map[netip.Addr]bool) {
-	i.announce(e, slices.DeleteFunc(i.vips(), func(v config.Address) bool { return before[v.Prefix.Addr()] }),
+// announceNew announces the VIPs that a reload has added or moved without changing the adverts.
+func (i *instance) announceNew(e *Elector, before map[place]bool) {
+	i.announce(e, slices.DeleteFunc(i.vips(), func(v config.Address) bool { return before[i.place(v)] }),
 		i.cfg.GARPMasterRepeat.V)
 }
 

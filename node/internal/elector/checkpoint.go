@@ -3,6 +3,7 @@ package elector
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -181,11 +182,18 @@ func (i *instance) givesUp(e *Elector) bool {
 	return i.rx.from.IsValid() || i.start.owned == nil || i.leased() || i.linksKnown(e) && !i.stillOnHost(e)
 }
 
-// stillOnHost reports whether the previous worker held all VIPs and they are still there.
+// stillOnHost reports whether the previous worker held all VIPs and they are still there. An address
+// that is on several interfaces is needed on one, because earlier releases added only the first.
 func (i *instance) stillOnHost(e *Elector) bool {
-	return !slices.ContainsFunc(i.vips(), func(v config.Address) bool {
-		return !slices.ContainsFunc(i.host.state.Left(), i.thing(v).SameAs) || !e.links[i.dev(v)].has(v.Prefix.Addr())
-	})
+	vips, there := i.vips(), map[netip.Addr]bool{}
+	for _, v := range vips {
+		if a := v.Prefix.Addr(); slices.ContainsFunc(i.host.state.Left(), i.thing(v).SameAs) {
+			if there[a] = e.links[i.dev(v)].has(a); !there[a] {
+				return false
+			}
+		}
+	}
+	return !slices.ContainsFunc(vips, func(v config.Address) bool { return !there[v.Prefix.Addr()] })
 }
 
 func (e *Elector) setClock(ev event.WallClock) {

@@ -109,12 +109,17 @@ func (e *Elector) otherVRID(r *routerRow) {
 	if e.peers.Members.Name(r.src) != "" {
 		return // it runs another generation
 	}
-	if own := e.index.byVRID[r.vridKey]; own != nil &&
+	own := e.index.byVRID[r.vridKey]
+	if own != nil &&
 		!slices.ContainsFunc(r.VIPs, func(a netip.Addr) bool { return !own.lists(a) || e.index.common[a] }) {
 		return // the usual case, which needs no search of all instances
 	}
 	for _, i := range e.instances {
-		at := slices.IndexFunc(r.VIPs, i.lists)
+		at := slices.IndexFunc(r.VIPs, func(a netip.Addr) bool {
+			// An advert does not say which link an address is on, but this director's own instance does.
+			here := config.ScopedOn(a, r.iface)
+			return i.hasVIP(here) && (own == nil || !own.lists(a) || own.hasVIP(here))
+		})
 		if at < 0 || i.cfg.Interface.V != r.iface || i.key() == r.vridKey {
 			continue
 		}

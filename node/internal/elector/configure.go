@@ -175,7 +175,11 @@ func (i *instance) succeeds(before []*instance) (is bool) {
 }
 
 func (i *instance) shares(o *instance) bool {
-	return slices.ContainsFunc(i.all, func(v config.Address) bool { return o.lists(v.Prefix.Addr()) })
+	return slices.ContainsFunc(i.all, func(v config.Address) bool { return o.hasVIP(i.cfg.Scoped(v)) })
+}
+
+func (i *instance) hasVIP(a config.ScopedAddr) bool {
+	return slices.ContainsFunc(i.all, func(v config.Address) bool { return i.cfg.Scoped(v) == a })
 }
 
 // reconfigure keeps the state. The previous VIP list stays accepted until the next change, because other

@@ -360,15 +360,16 @@ type index struct {
 	byName      map[string]*instance
 	byView      map[*peers.Instance]*instance
 	byVRID      map[vridKey]*instance
-	byOtherVRID map[vridKey][]*instance // the VRIDs that instances have in other generations
-	vips        map[netip.Addr]bool     // all VIPs, held or not
-	common      map[netip.Addr]bool     // the VIPs of several instances
+	byOtherVRID map[vridKey][]*instance    // the VRIDs that instances have in other generations
+	vips        map[config.ScopedAddr]bool // all VIPs, held or not
+	common      map[netip.Addr]bool        // the addresses of several instances, on any interface
 }
 
 func (e *Elector) reindex() {
 	e.index = index{due: make([]time.Duration, len(e.instances)), byName: map[string]*instance{},
 		byView: map[*peers.Instance]*instance{}, byVRID: map[vridKey]*instance{},
-		byOtherVRID: map[vridKey][]*instance{}, vips: map[netip.Addr]bool{}, common: map[netip.Addr]bool{}}
+		byOtherVRID: map[vridKey][]*instance{}, vips: map[config.ScopedAddr]bool{},
+		common: map[netip.Addr]bool{}}
 	x := &e.index
 	first := map[netip.Addr]*instance{}
 	for k, i := range e.instances {
@@ -389,7 +390,7 @@ func (e *Elector) reindex() {
 			first[a] = i
 		}
 		for _, v := range slices.Concat(i.all, addresses(i.host.state.Wanted())) {
-			x.vips[v.Prefix.Addr()] = true
+			x.vips[i.cfg.Scoped(v)] = true
 		}
 	}
 }

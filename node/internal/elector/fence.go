@@ -131,10 +131,36 @@ func (e *Elector) renewLeaseFence() {
 		}
 		i.fence.armed, i.fence.until = held, until
 	}
+	if len(e.index.common) > 0 {
+		e.shareDeadlines(&a)
+	}
 	if len(a.Addrs) > 0 || len(f.addrs) > 0 {
 		e.emit(a)
 	}
 	*f = leaseFence{next: e.now + shortest/2, addrs: a.Addrs, left: f.left}
+}
+
+// shareDeadlines corrects the entries of addresses that several instances have, such as fe80::1 on
+// different links. The kernel fences an address on all interfaces, so it must answer for as long as
+// any of those instances may.
+func (e *Elector) shareDeadlines(a *event.Fence) {
+	latest := map[netip.Addr]time.Duration{}
+	for _, i := range e.instances {
+		until := never
+		if i.timedFence(e) {
+			until = i.fence.until
+		}
+		for _, v := range i.all {
+			if addr := v.Prefix.Addr(); e.index.common[addr] {
+				latest[addr] = max(latest[addr], until)
+			}
+		}
+	}
+	a.Addrs = slices.DeleteFunc(a.Addrs, func(addr netip.Addr) bool { return latest[addr] == never })
+	a.Held = slices.DeleteFunc(a.Held, func(h event.HeldUntil) bool { return latest[h.Addr] == never })
+	for k, h := range a.Held {
+		a.Held[k].Until = max(h.Until, latest[h.Addr])
+	}
 }
 
 // grantDeadline sets the deadline of a new owner's VIPs before they are added.
@@ -143,7 +169,7 @@ func (i *instance) grantDeadline(e *Elector) {
 	until, held := i.heldUntil(e)
 	switch {
 	case !e.can.Fence || !i.timedFence(e):
-	case f.changed || i.fence.armed || !held:
+	case f.changed || i.fence.armed || !held || len(e.index.common) > 0:
 		f.changed = true
 		e.renewLeaseFence()
 	default: // hundreds of instances may take over at once: name only this one

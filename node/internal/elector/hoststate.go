@@ -23,12 +23,25 @@ type hostState struct {
 	refusedSent bool
 }
 
+// place is an address on an interface. An instance may have one address on several.
+type place struct {
+	dev  string
+	addr netip.Addr
+}
+
+func (i *instance) place(v config.Address) place { return place{i.dev(v), v.Prefix.Addr()} }
+
+// isVIP reports whether an address on an interface is a VIP of any instance.
+func (e *Elector) isVIP(dev string, a netip.Addr) bool {
+	return e.index.vips[config.ScopedOn(a, e.parent(dev))]
+}
+
 // instanceHost is an instance's part of the host's network configuration.
 type instanceHost struct {
 	state netstate.Owner // its addresses, routes and rules
 	// own are the VIPs of an address owner (priority 255) that were on the interface before the instance
 	// started. They are neither added nor removed.
-	own       []netip.Addr
+	own       []place
 	later     map[netip.Addr]time.Duration // when VIPs were added to those that were already held
 	refused   []netip.Addr                 // for no_accept
 	announced time.Duration                // the last announcement
@@ -55,7 +68,7 @@ func (e *Elector) retryChanges() {
 
 func (e *Elector) changeAndAnnounce(op *netstate.Op) {
 	e.emit(event.Change{Op: op})
-	if a := op.Address.Prefix.Addr(); e.index.vips[a] && !op.Remove { // not for static addresses
+	if a := op.Address.Prefix.Addr(); e.isVIP(op.Dev, a) && !op.Remove { // not for static addresses
 		e.emit(event.SendARP{Interface: op.Dev, Addr: a})
 	}
 }
@@ -95,10 +108,12 @@ func addresses(list []netstate.Thing) []config.Address {
 }
 
 // added returns the addresses that the instance has added.
-func (i *instance) added() map[netip.Addr]bool {
-	out := map[netip.Addr]bool{}
-	for _, a := range addresses(i.host.state.Wanted()) {
-		out[a.Prefix.Addr()] = true
+func (i *instance) added() map[place]bool {
+	out := map[place]bool{}
+	for _, t := range i.host.state.Wanted() {
+		if t.Kind() == netstate.Address {
+			out[place{t.Dev, t.Address.Prefix.Addr()}] = true
+		}
 	}
 	return out
 }
@@ -116,8 +131,8 @@ func (i *instance) acquire(e *Elector) {
 		i.host.later = map[netip.Addr]time.Duration{}
 	}
 	for _, v := range want {
-		if a := v.Prefix.Addr(); len(had) > 0 && !had[a] {
-			i.host.later[a] = e.now
+		if len(had) > 0 && !had[i.place(v)] {
+			i.host.later[v.Prefix.Addr()] = e.now
 		}
 	}
 	i.armExtra(e)

@@ -114,11 +114,10 @@ func (i *instance) vips() []config.Address {
 	if len(i.host.own) == 0 {
 		return slices.Clone(i.all)
 	}
-	return slices.DeleteFunc(slices.Clone(i.all),
-		func(v config.Address) bool { return i.owns(v.Prefix.Addr()) })
+	return slices.DeleteFunc(slices.Clone(i.all), func(v config.Address) bool { return i.owns(i.place(v)) })
 }
 
-func (i *instance) owns(a netip.Addr) bool { return slices.Contains(i.host.own, a) }
+func (i *instance) owns(p place) bool { return slices.Contains(i.host.own, p) }
 
 // findOwn separates the host's own addresses from those that a killed worker left. An address in the
 // checkpoint is not the host's own. Neither is one with the VIP's exact prefix, unless the interface has
@@ -135,9 +134,9 @@ func (i *instance) findOwn(e *Elector) {
 			continue
 		}
 		for _, p := range prefixes(l.Link) {
-			alone := !slices.ContainsFunc(prefixes(l.Link), func(p netip.Prefix) bool { return !e.index.vips[p.Addr()] })
+			alone := !slices.ContainsFunc(prefixes(l.Link), func(p netip.Prefix) bool { return !e.isVIP(l.Name, p.Addr()) })
 			if p.Addr() == v.Prefix.Addr() && (p != v.Prefix || alone) {
-				i.host.own = append(i.host.own, p.Addr())
+				i.host.own = append(i.host.own, i.place(v))
 				break
 			}
 		}
@@ -347,7 +346,7 @@ func (i *instance) stop(e *Elector, state string) {
 		if i.cfg.Priority.V == vrrp.PriorityOwner { // findOwn has not run, so remove only what the checkpoint lists
 			for _, v := range i.all {
 				if !slices.ContainsFunc(i.host.state.Left(), i.thing(v).SameAs) {
-					i.host.own = append(i.host.own, v.Prefix.Addr())
+					i.host.own = append(i.host.own, i.place(v))
 				}
 			}
 		}

@@ -189,12 +189,12 @@ func (e *Elector) source(i *instance) netip.Addr {
 	}
 	usable := func(a netip.Addr) bool { return a.Is4() || a.IsLinkLocalUnicast() }
 	for _, p := range list {
-		if usable(p.Addr()) && !e.index.vips[p.Addr()] {
+		if usable(p.Addr()) && !e.isVIP(l.Name, p.Addr()) {
 			return p.Addr()
 		}
 	}
 	for _, p := range list {
-		owns := func(o *instance) bool { return o.cfg.Interface.V == l.Name && o.owns(p.Addr()) }
+		owns := func(o *instance) bool { return o.cfg.Interface.V == l.Name && o.owns(place{l.Name, p.Addr()}) }
 		if usable(p.Addr()) && slices.ContainsFunc(e.instances, owns) {
 			return p.Addr()
 		}

@@ -90,14 +90,20 @@ func (i *instance) status(e *Elector) InstanceStatus {
 	if i.group != nil {
 		s.Group = i.group.cfg.Name
 	}
-	for _, v := range i.all {
-		s.VIPs = append(s.VIPs, v.Prefix.Addr().String())
-		if at, ok := i.host.later[v.Prefix.Addr()]; ok && i.m.State() == vrrp.Master {
-			s.Later = append(s.Later, LaterVIP{VIP: v.Prefix.Addr().String(), SinceAt: at})
+	listed := make(map[netip.Addr]bool, len(i.all)) // once, even if it is on several interfaces
+	for k, v := range i.all {
+		a := v.Prefix.Addr()
+		if listed[a] {
+			continue
 		}
-	}
-	for _, v := range i.cfg.ExcludedVIPs {
-		s.Excluded = append(s.Excluded, v.Prefix.Addr().String())
+		listed[a] = true
+		s.VIPs = append(s.VIPs, a.String())
+		if at, ok := i.host.later[a]; ok && i.m.State() == vrrp.Master {
+			s.Later = append(s.Later, LaterVIP{VIP: a.String(), SinceAt: at})
+		}
+		if k >= len(i.cfg.VIPs) {
+			s.Excluded = append(s.Excluded, a.String())
+		}
 	}
 	for r, n := range c.Rejected {
 		n += i.rx.missed[vrrp.RejectReason(r)]

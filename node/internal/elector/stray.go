@@ -37,7 +37,7 @@ func (i *instance) strays(e *Elector) (list []stray) {
 		a := v.Prefix.Addr()
 		for k, dev := range []string{i.dev(v), i.cfg.Interface.V} { // a virtual interface, and its parent
 			l := e.links[dev]
-			if l == nil || i.owns(a) || k > 0 && dev == i.dev(v) {
+			if l == nil || i.owns(i.place(v)) || k > 0 && dev == i.dev(v) {
 				continue
 			}
 			at, has := l.seen[a]

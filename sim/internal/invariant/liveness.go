@@ -20,17 +20,46 @@ func (j *Checker) checkLiveness(r *Report) {
 	}
 	for _, vip := range j.vips {
 		for _, c := range j.hosts {
-			if !c.Director && !c.Server {
-				result, ok := j.live(vip, c)
+			if c.Director || c.Server {
+				continue
+			}
+			for _, segments := range j.scopes(vip, c) {
+				result, ok := j.live(vip, c, segments)
 				r.add(fmt.Sprintf("L1 %v from %s: %s", vip, c.Name(), result), ok)
 			}
 		}
 	}
 }
 
-func (j *Checker) live(vip netip.Addr, client *Host) (string, bool) {
+// scopes returns the groups of segments within which a VIP has one owner: all together, or for a
+// link-local address each on which it is configured.
+func (j *Checker) scopes(vip netip.Addr, client *Host) (list [][]int) {
+	var all []int
+	for i := range client.Segments() {
+		all = append(all, i)
+		if vip.IsLinkLocalUnicast() && slices.ContainsFunc(j.hosts, func(h *Host) bool { return h.placesOn(vip, i) }) {
+			list = append(list, []int{i})
+		}
+	}
+	if len(list) < 2 {
+		return [][]int{all}
+	}
+	return list
+}
+
+// placesOn reports whether a host's configuration puts a VIP on a segment.
+func (h *Host) placesOn(vip netip.Addr, segment int) bool {
+	return h.Config() != nil && slices.ContainsFunc(h.Config().Instances, func(i *config.Instance) bool {
+		return slices.ContainsFunc(i.Addresses(), func(a config.Address) bool {
+			on, ok := h.SegmentOf(i.DevOf(a))
+			return a.Prefix.Addr() == vip && ok && on == segment
+		})
+	})
+}
+
+func (j *Checker) live(vip netip.Addr, client *Host, segments []int) (string, bool) {
 	owners := names(slices.DeleteFunc(j.holders(vip), func(h *Host) bool {
-		for i := range h.Segments() {
+		for _, i := range segments {
 			if h.HasOn(i, vip) && Connected(h, client, i) {
 				return false
 			}
@@ -41,12 +70,15 @@ func (j *Checker) live(vip netip.Addr, client *Host) (string, bool) {
 	case len(owners) > 1:
 		return "VIOLATED: owned by " + strings.Join(owners, " and "), false
 	case len(owners) == 1:
-	case slices.ContainsFunc(j.hosts, func(h *Host) bool { return h.candidate(vip, client) }):
+	case slices.ContainsFunc(j.hosts, func(h *Host) bool {
+		return h.candidate(vip, client) && (len(segments) == client.Segments() ||
+			h.placesOn(vip, segments[0]) && Connected(h, client, segments[0]))
+	}):
 		return "VIOLATED: the VIP has no owner, although directors are reachable", false
 	default:
 		return "not checked, no eligible director is reachable", true
 	}
-	for i := range client.Segments() {
+	for _, i := range segments {
 		e := client.Neighbour(i, vip)
 		if !e.Valid {
 			continue

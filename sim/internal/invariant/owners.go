@@ -153,6 +153,20 @@ func rivals(vip netip.Addr, a, b *Host) bool {
 	return false
 }
 
+// sameAddress reports whether two holders of an address hold the same VIP. A link-local address is
+// another one on each segment.
+func sameAddress(vip netip.Addr, a, b *Host) bool {
+	if !vip.IsLinkLocalUnicast() {
+		return true
+	}
+	for i := range a.Segments() {
+		if a.HasOn(i, vip) && b.HasOn(i, vip) {
+			return true
+		}
+	}
+	return false
+}
+
 // Look must be called whenever ownership or connectivity may have changed.
 func (j *Checker) Look() {
 	for _, h := range j.hosts {
@@ -172,12 +186,14 @@ func (j *Checker) Look() {
 		for k, a := range held {
 			delete(j.routes.spells, condition{rule: ruleUnserved, vip: vip, host: a}) // even between two samples
 			for _, b := range held[k+1:] {
-				j.trackPair(vip, a, b)
+				if sameAddress(vip, a, b) {
+					j.trackPair(vip, a, b)
+				}
 			}
 		}
 	}
 	j.pairs = slices.DeleteFunc(j.pairs, func(p pair) bool {
-		if p.a.Holds(p.vip) && p.b.Holds(p.vip) {
+		if p.a.Holds(p.vip) && p.b.Holds(p.vip) && sameAddress(p.vip, p.a, p.b) {
 			return false
 		}
 		if p.logged {

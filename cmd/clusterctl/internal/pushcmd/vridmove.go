@@ -78,15 +78,19 @@ same VIPs continues to claim them.`,
 // claimants lists the foreign VRRP routers that advertise an instance's VIPs.
 func claimants(st *health.Status, instance string) (list []string) {
 	var vips []string
+	on := map[string]string{} // its interface on each director
 	for _, n := range st.Nodes {
 		for _, in := range n.Instances {
 			if in.Name == instance {
-				vips = append(vips, in.VIPs...)
+				vips, on[n.Name] = append(vips, in.VIPs...), in.Interface
 			}
 		}
 	}
 	for _, x := range listVRIDs(st).VRIDs {
-		at := slices.IndexFunc(x.VIPs, func(a string) bool { return slices.Contains(vips, a) })
+		at := slices.IndexFunc(x.VIPs, func(v string) bool {
+			a, _ := health.VIPAddr(v)
+			return slices.Contains(vips, v) && (!a.IsLinkLocalUnicast() || x.Interface == on[x.Node])
+		})
 		if at < 0 || x.Who != "foreign" {
 			continue
 		}
