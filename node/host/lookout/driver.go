@@ -15,6 +15,7 @@ import (
 
 	"quorate/node"
 	"quorate/node/host/clock"
+	"quorate/node/host/rtnetlink"
 )
 
 // Driver drives a node.Lookout beside the event loop. It wakes up only to send probes: replies wait
@@ -153,6 +154,18 @@ func withGateways(w node.WatchOwners) node.WatchOwners {
 		return w
 	}
 	w.Bystanders = slices.Clone(w.Bystanders)
+	add := func(dev string, a netip.Addr) {
+		if o := (node.Bystander{Interface: dev, Addr: a}); a.IsValid() && !slices.Contains(w.Bystanders, o) {
+			w.Bystanders = append(w.Bystanders, o)
+		}
+	}
+	asked := map[string]bool{}
+	for _, o := range w.List { // the file has only the main table
+		if !asked[o.Interface] {
+			asked[o.Interface] = true
+			add(o.Interface, rtnetlink.VRFGateway(o.Interface))
+		}
+	}
 	for line := range strings.Lines(string(b)) {
 		f := strings.Fields(line)
 		if len(f) < 8 || f[1] != "00000000" || f[7] != "00000000" ||
@@ -162,9 +175,7 @@ func withGateways(w node.WatchOwners) node.WatchOwners {
 		if n, err := strconv.ParseUint(f[2], 16, 32); err == nil && n != 0 {
 			var a [4]byte
 			binary.NativeEndian.PutUint32(a[:], uint32(n))
-			if o := (node.Bystander{Interface: f[0], Addr: netip.AddrFrom4(a)}); !slices.Contains(w.Bystanders, o) {
-				w.Bystanders = append(w.Bystanders, o)
-			}
+			add(f[0], netip.AddrFrom4(a))
 		}
 	}
 	return w

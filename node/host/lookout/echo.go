@@ -2,6 +2,7 @@ package lookout
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -16,7 +17,12 @@ import (
 // costs several times as much as a ping. The zero value is ready for use.
 type Echoes struct {
 	mu      sync.Mutex
-	sockets map[bool]*echoSocket // by whether it is for IPv6
+	sockets map[echoKey]*echoSocket
+}
+
+type echoKey struct {
+	ipv6    bool
+	ifindex int // 0: the socket is bound to no interface
 }
 
 // echoSocket is a pinger in Go's poller.
@@ -35,11 +41,11 @@ type echo struct {
 }
 
 // Ping sends one echo request. Another goroutine calls answered if the reply arrives in time.
-// ifindex is the scope of a link-local address.
+// ifindex, unless 0, is the interface to use. A link-local address needs it, and so does one in a VRF.
 func (e *Echoes) Ping(to netip.Addr, ifindex int, within time.Duration, answered func()) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	s, err := e.socket(to.Is6())
+	s, err := e.socket(echoKey{to.Is6(), ifindex})
 	if err != nil {
 		return err
 	}
@@ -52,11 +58,20 @@ func (e *Echoes) Ping(to netip.Addr, ifindex int, within time.Duration, answered
 	return nil
 }
 
-func (e *Echoes) socket(ipv6 bool) (*echoSocket, error) {
-	if s := e.sockets[ipv6]; s != nil {
+func (e *Echoes) socket(key echoKey) (*echoSocket, error) {
+	if s := e.sockets[key]; s != nil {
 		return s, nil
 	}
-	p, err := openPinger("", ipv6)
+	dev := ""
+	if key.ifindex != 0 {
+		i, err := net.InterfaceByIndex(key.ifindex)
+		if err != nil {
+			return nil, err
+		}
+		dev = i.Name
+		e.closeOrphans()
+	}
+	p, err := openPinger(dev, key.ipv6)
 	if err != nil {
 		return nil, err
 	}
@@ -66,11 +81,24 @@ func (e *Echoes) socket(ipv6 bool) (*echoSocket, error) {
 		return nil, errors.Join(err, s.f.Close())
 	}
 	if e.sockets == nil {
-		e.sockets = map[bool]*echoSocket{}
+		e.sockets = map[echoKey]*echoSocket{}
 	}
-	e.sockets[ipv6] = s
+	e.sockets[key] = s
 	go e.listen(s, raw)
 	return s, nil
+}
+
+// closeOrphans closes the sockets of interfaces that were deleted.
+func (e *Echoes) closeOrphans() {
+	for key, s := range e.sockets {
+		if key.ifindex == 0 {
+			continue
+		}
+		if _, err := net.InterfaceByIndex(key.ifindex); err != nil {
+			_ = s.f.Close()
+			delete(e.sockets, key)
+		}
+	}
 }
 
 // listen takes replies until the socket is closed.

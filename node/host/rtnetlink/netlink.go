@@ -24,6 +24,7 @@ import (
 type LinkNews struct {
 	Link  node.Link
 	Index int
+	VRF   int       // the index of its VRF; 0 if it is in none
 	Began time.Time // when the reading began
 	// settled says whether this process has changed nothing since before the addresses were read.
 	Settled func() bool
@@ -317,7 +318,8 @@ func (l *Links) read(last map[string]LinkNews, full bool) error {
 func sameNews(a, b LinkNews) bool {
 	x, y := a.Link, b.Link
 	return a.Index == b.Index && x.Exists == y.Exists && x.Up == y.Up && x.MAC == y.MAC && x.Trying == y.Trying &&
-		slices.Equal(x.Addrs, y.Addrs) && slices.Equal(x.Addrs6, y.Addrs6) && slices.Equal(x.Lacks, y.Lacks)
+		slices.Equal(x.Addrs, y.Addrs) && slices.Equal(x.Addrs6, y.Addrs6) && slices.Equal(x.Lacks, y.Lacks) &&
+		a.VRF == b.VRF && slices.Equal(x.Masters, y.Masters)
 }
 
 // holds says whether any interface has an address.
@@ -380,7 +382,8 @@ func (l *Links) link(name string, addrs, addrs6 map[int][]netip.Prefix) (LinkNew
 	if len(a.HardwareAddr) == len(n.Link.MAC) {
 		n.Link.MAC = [6]byte(a.HardwareAddr)
 	}
-	return n, nil
+	n.Link.Masters, n.VRF, err = mastersOf(l.h, k)
+	return n, err
 }
 
 // works says whether an interface is up and has carrier. keepalived judges by the same two.

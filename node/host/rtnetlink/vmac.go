@@ -130,12 +130,11 @@ func makeVMAC(v node.VMAC) error {
 		return fail(err)
 	}
 	is, err := netlink.LinkByName(v.Name)
+	ours := false
 	if err == nil {
 		same := sameVMAC(is, v, parent.Attrs().Index)
-		switch ours := strings.HasPrefix(is.Attrs().Alias, vmacAlias); {
-		case same && is.Attrs().RawFlags&unix.IFF_UP != 0 && ours:
-			return nil
-		case same: // made by hand, or by a worker that was killed at that instant
+		switch ours = strings.HasPrefix(is.Attrs().Alias, vmacAlias); {
+		case same: // if not ours, it was made by hand, or by a worker that was killed at that instant
 		case !ours:
 			what := "not a macvlan with MAC address " + node.MAC(v.MAC)
 			if v.IPVLAN != "" {
@@ -168,7 +167,11 @@ func makeVMAC(v node.VMAC) error {
 			return fail(err)
 		}
 	}
-	err = errors.Join(netlink.LinkSetAlias(is, vmacAlias+v.Instance), vmacSysctls(v), netlink.LinkSetUp(is))
+	moved, err := followVRF(is, parent)
+	if err == nil && !moved && ours && is.Attrs().RawFlags&unix.IFF_UP != 0 {
+		return nil
+	}
+	err = errors.Join(err, netlink.LinkSetAlias(is, vmacAlias+v.Instance), vmacSysctls(v), netlink.LinkSetUp(is))
 	if v.Addr.IsValid() {
 		a := &netlink.Addr{IPNet: &net.IPNet{IP: v.Addr.Addr().AsSlice(),
 			Mask: net.CIDRMask(v.Addr.Bits(), v.Addr.Addr().BitLen())}}

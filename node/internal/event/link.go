@@ -26,6 +26,8 @@ type Link struct {
 	Trying bool // a link-local address is still tentative
 	// Lacks lists the Watch.Sources that no interface of this host has.
 	Lacks []netip.Addr
+	// Masters are the bridges and bonds that it is a port of, nearest first. They receive its frames.
+	Masters []string
 }
 
 // Watch asks for Link events about an interface, now and on every change.

@@ -117,6 +117,8 @@ func (w *worker) linkChanged(v rtnetlink.LinkNews) {
 		w.cfg.Log.Info("Netlink reports " + i.name + map[bool]string{true: " up", false: " down"}[v.Link.Up])
 	}
 	w.syncSockets(i)
+	w.followVRF(i.name)
+	w.peers.setVRF(i.name, v.VRF != 0)
 	w.loop.Step(v.Link)
 	w.pathsChanged()
 	w.fence.Settle()

@@ -19,10 +19,20 @@ type peers struct {
 	conn    *supervisor.Conn
 	post    func(any)
 	index   func(iface string) int
+	inVRF   map[string]bool // by interface
 	pinger  lookout.Echoes
 	pending []node.PeerQuery // queries of the current step
 	want    holder.Want      // the latest lease request
 	cards   frame.Cards      // used by replied only
+}
+
+// setVRF records whether an interface is in a VRF, where only a socket that is bound to it reaches the
+// master.
+func (p *peers) setVRF(iface string, in bool) {
+	if p.inVRF == nil {
+		p.inVRF = map[string]bool{}
+	}
+	p.inVRF[iface] = in
 }
 
 // replied passes the peers' replies to the machine. It runs outside the event loop.
@@ -51,7 +61,7 @@ func (p *peers) flush() {
 	owners := map[target][]node.PeerQuery{}
 	for _, q := range list {
 		if t := (target{addr: q.Owner}); q.Interface != "" {
-			if q.Owner.IsLinkLocalUnicast() {
+			if q.Owner.IsLinkLocalUnicast() || p.inVRF[q.Interface] {
 				t.scope = p.index(q.Interface)
 			}
 			owners[t] = append(owners[t], q)

@@ -50,6 +50,22 @@ func (w *worker) vmacDone(r rtnetlink.VMACResult) {
 	if v.wants(r.Name) && v.done[r.Name].IsZero() {
 		v.done[r.Name] = time.Now()
 		w.links.Watch(r.Name)
+		w.links.Watch(v.segment(r.Name)) // for its VRF; the machine may have no use for it
+	}
+}
+
+// followVRF runs after a reading of an interface. It has the installer move the virtual interfaces that
+// are not in their parent's VRF, where nothing would answer for their VIPs.
+func (w *worker) followVRF(name string) {
+	for _, v := range w.vmacs.list {
+		if v.Name != name && v.Parent != name {
+			continue
+		}
+		own, parent := w.iface(v.Name).state, w.iface(v.Parent).state
+		if own.Index != 0 && parent.Index != 0 && own.VRF != parent.VRF {
+			w.install.VMACs(w.vmacs.list)
+			return
+		}
 	}
 }
 
