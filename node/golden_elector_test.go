@@ -70,6 +70,8 @@ func (d *director) electorVerb(c *command) bool {
 		for _, a := range c.CmdArgs[2:] {
 			if a.Key == "trying" {
 				l.Trying = true
+			} else if a.Key == "master" {
+				l.Masters = a.Vals
 			} else if p := netip.MustParsePrefix(a.Key); p.Addr().Is6() {
 				l.Addrs6 = append(l.Addrs6, p)
 			} else {

@@ -36,7 +36,7 @@ import (
 //	recovered vip=(IP,…) silent_ms=N   what a killed worker held, and how long ago it lived
 //	killed silent_ms=N [untold=(KIND/NAME,…)]   the worker died and another one starts, knowing what it held
 //	stage                          input: the keepalived.conf that is about to be activated
-//	link eth0 up 192.168.2.210/24  (or down, or gone): what the host says of an interface
+//	link eth0 up 192.168.2.210/24  (or down, or gone): what the host says of an interface; master=NAME: it is a port
 //	cable eth0 in|out              the same of the interface that leads to all real servers
 //	mute yes|no-route|no           sending adverts fails because of a firewall or a missing route, or works
 //	at 3.5s                        time passes, with a tick at every deadline on the way

@@ -121,6 +121,9 @@ type Op struct {
 	Look bool
 	// Renew: the address is there, and is replaced with a permanent one.
 	Renew bool
+	// Foreign: another program has added the address that is to be removed. The host's own addresses may
+	// be its secondaries, and must stay.
+	Foreign bool
 	// Deprecated: addresses are permanent, so Life is always 0 and Lapsed always false.
 	Life   uint32
 	Lapsed bool

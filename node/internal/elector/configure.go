@@ -122,16 +122,10 @@ func (e *Elector) configureLinks(c *config.Config) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		l := e.links[name]
-		if l == nil {
-			l = &link{Link: event.Link{Name: name},
-				tracker: vrrp.NewTracker(vrrp.TrackerConfig{Kind: vrrp.TrackInterface, Name: name})}
-			e.links[name] = l
-		} else if slices.Equal(l.sources, e.sourcesOn(name)) {
-			continue
+		e.watch(name)
+		for _, master := range e.links[name].Masters {
+			wanted[master] = true
 		}
-		l.sources = e.sourcesOn(name)
-		e.emit(event.Watch{Interface: name, Sources: l.sources})
 	}
 	e.delayed = nil
 	for _, name := range slices.Sorted(maps.Keys(e.links)) {

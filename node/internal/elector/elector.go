@@ -319,6 +319,7 @@ func (e *Elector) evaluate() {
 func (e *Elector) shutdown() {
 	for _, i := range e.instances {
 		i.continued = i.m.State() == vrrp.Backup && strings.HasPrefix(e.otherDaemon.name, "keepalived")
+		i.removeCopies(e)
 	}
 	for _, g := range e.groups {
 		g.g.Shutdown(e.now, e.causes.Last)

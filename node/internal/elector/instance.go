@@ -239,7 +239,7 @@ func (i *instance) currentFaults(e *Elector) []vrrp.FaultCause {
 			faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonNoSocket,
 				Detail: l.notListening[i.socket()]})
 		case name == i.cfg.Interface.V && !e.source(i).IsValid():
-			faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonNoAddress, Detail: i.noSource()})
+			faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonNoAddress, Detail: i.noSource() + l.portNote()})
 		}
 	}
 	return faults

@@ -55,6 +55,20 @@ func (e *Elector) delays(l *link, list []config.LinkDelay) {
 	}
 }
 
+// watch asks for news of an interface, unless it has done so with the same source addresses.
+func (e *Elector) watch(name string) {
+	l, sources := e.links[name], e.sourcesOn(name)
+	if l == nil {
+		l = &link{Link: event.Link{Name: name},
+			tracker: vrrp.NewTracker(vrrp.TrackerConfig{Kind: vrrp.TrackInterface, Name: name})}
+		e.links[name] = l
+	} else if slices.Equal(l.sources, sources) {
+		return
+	}
+	l.sources = sources
+	e.emit(event.Watch{Interface: name, Sources: sources})
+}
+
 func (e *Elector) link(ev event.Link) {
 	l := e.links[ev.Name]
 	if l == nil {
@@ -64,6 +78,7 @@ func (e *Elector) link(ev event.Link) {
 	e.causes.First = !l.known
 	l.Link, l.known = ev, true
 	l.Addrs, l.Addrs6, l.Lacks = slices.Clone(ev.Addrs), slices.Clone(ev.Addrs6), slices.Clone(ev.Lacks)
+	l.Masters = slices.Clone(ev.Masters)
 	before := l.seen
 	l.seen = make(map[netip.Addr]time.Duration, len(l.Addrs)+len(l.Addrs6))
 	for _, p := range prefixes(l.Link) {
@@ -83,6 +98,9 @@ func (e *Elector) link(ev event.Link) {
 				event.LinkWord(ev), due-e.now)})
 	}
 	e.listen(l)
+	for _, name := range l.Masters { // they may have copies of the VIPs
+		e.watch(name)
+	}
 	e.evaluate()
 	e.findStrays()
 	if was.Exists && ev.Exists && ev.Up && was.MAC != ev.MAC {

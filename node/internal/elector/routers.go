@@ -158,6 +158,7 @@ func (e *Elector) heard(ev event.Heard) {
 			e.filtered(i, r, before)
 		}
 		e.conflict(i, r)
+		i.ownerHeard(e, ev)
 	}
 }
 

@@ -3,6 +3,7 @@ package vrrpworker
 import (
 	"net"
 	"net/netip"
+	"slices"
 
 	"quorate/node"
 	"quorate/node/host/rtnetlink"
@@ -41,7 +42,22 @@ func (w *worker) change(op *netstate.Op) {
 	} else if index = w.index(op.Dev); index == 0 && op.Remove {
 		index = w.renamedIndex(op.Dev) // a renamed interface still has the address
 	}
+	if op.Foreign && hasSecondaries(w.iface(op.Dev).state.Link.Addrs, op.Address.Prefix) {
+		s := rtnetlink.PromoteSecondaries(op.Dev)
+		err := s.Set()
+		if w.report.SetError(s.Name(), err); err != nil {
+			return // the removal would take the host off the network
+		}
+	}
 	w.install.Change(rtnetlink.Change{Op: op, Index: index})
+}
+
+// hasSecondaries reports whether p is the first of several IPv4 addresses in its subnet. By default the
+// kernel deletes the others with it.
+func hasSecondaries(addrs []netip.Prefix, p netip.Prefix) bool {
+	inSubnet := func(o netip.Prefix) bool { return o.Masked() == p.Masked() }
+	at := slices.IndexFunc(addrs, inSubnet)
+	return at >= 0 && addrs[at] == p && slices.ContainsFunc(addrs[at+1:], inSubnet)
 }
 
 // changeDone passes an unexpected result of a change to the machine.
