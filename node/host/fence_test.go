@@ -389,3 +389,21 @@ func TestUnfenced(t *testing.T) {
 		t.Errorf("the VIP is not permanent: %v, %s\n%s", err, out, log)
 	}
 }
+
+// TestFenceDamaged: the worker restores the fence even if its control packets seem to be acknowledged,
+// because the host's own firewall drops them.
+func TestFenceDamaged(t *testing.T) {
+	testenv.Need(t, "nft")
+	if !hosttest.InNetns(t) {
+		return
+	}
+	hosttest.Bridge(t)
+	d := startDirector(t, "a", "10.9.0.1/24,2001:db8::1/64", fenceConf(t, t.TempDir(), 150))
+	ns := d.namespace(t)
+	d.awaitSet(t, ns, "inet", "held4")
+	_, err := nftIn(ns, "flush ruleset; table inet strict { chain out { type filter hook output priority 0; "+
+		"meta l4proto 253 drop; }; }")
+	hosttest.Must(t, err)
+	d.awaitSet(t, ns, "arp", "held4")
+	d.awaitLog(t, "after another program removed or replaced")
+}

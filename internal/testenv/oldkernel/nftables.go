@@ -10,7 +10,7 @@ import (
 
 const nfgenmsg = 4 // the size of the header before the attributes
 
-// reject changes an nftables transaction in place so that a current kernel answers EOPNOTSUPP if the
+// reject changes an nftables transaction in place so that a current kernel refuses it if the
 // old one would, and reports whether it did. The conditions are those of nft_dynset_init and
 // nft_lookup_init in the old kernel. Only sets that the transaction declares are known.
 func (k Kernel) reject(batch []byte) (changed bool) {
@@ -61,9 +61,14 @@ func (k Kernel) rejectExpression(e []byte, setFlags map[string][]byte) bool {
 			binary.BigEndian.PutUint32(op, unknownOperation)
 			return true
 		}
+	case "fib\x00":
+		if k == NoFib {
+			copy(attribute(e, unix.NFTA_EXPR_NAME), "---") // unknown to every kernel: ENOENT
+			return true
+		}
 	case "lookup\x00":
 		flags := setFlags[string(attribute(data, unix.NFTA_LOOKUP_SET))]
-		if k == Linux418 && number(flags)&unix.NFT_SET_EVAL != 0 {
+		if k != Backported && number(flags)&unix.NFT_SET_EVAL != 0 {
 			binary.BigEndian.PutUint32(flags, number(flags)|unix.NFT_SET_OBJECT) // no kernel supports both
 			return true
 		}

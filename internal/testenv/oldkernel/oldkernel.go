@@ -17,6 +17,8 @@ const (
 	Linux418 Kernel = "4.18"
 	// Backported is Linux418 with lookups in dynamic nftables sets, which later 4.19 kernels have.
 	Backported Kernel = "4.18-backported"
+	// NoFib is Linux418 without the module nft_fib_inet.
+	NoFib Kernel = "4.18-without-fib"
 	// NoNFTables is Linux418 without the module nf_tables.
 	NoNFTables Kernel = "4.18-without-nftables"
 )

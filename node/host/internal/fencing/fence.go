@@ -21,8 +21,10 @@ type Host struct {
 	Log    *slog.Logger
 	Do     func(func()) // runs a function in the event loop
 	Report func(node.Entry)
-	Idle   func() bool                // no address change is queued or under way
-	VIPs   func() map[netip.Addr]bool // all VIPs of the configuration
+	// Condition opens a condition of this host, or resolves it if the text is empty.
+	Condition func(key string, c node.Condition)
+	Idle      func() bool                // no address change is queued or under way
+	VIPs      func() map[netip.Addr]bool // all VIPs of the configuration
 }
 
 // Fencer implements node.ArmFence, node.Heartbeat and node.Fence. Its methods belong to the event
@@ -41,6 +43,9 @@ type Fencer struct {
 	idle     chan struct{}       // closed when the last request is done
 	busy     bool                // a request is under way
 	applied  *nft.FenceSpec      // nil: no tables
+
+	verifying bool
+	verifyAt  time.Duration
 
 	lacks  bool      // the kernel refuses the tables
 	said   bool      // lacks, as the machine knows it
@@ -151,7 +156,11 @@ func (f *Fencer) work() {
 		} else {
 			err = f.kernel.Apply(*spec)
 		}
-		f.host.Do(func() { f.done(spec, err) })
+		passesNAT := spec != nil && err == nil && f.kernel.PassesNAT()
+		f.host.Do(func() {
+			f.reportNAT(passesNAT)
+			f.done(spec, err)
+		})
 	}
 }
 

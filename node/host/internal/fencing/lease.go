@@ -163,6 +163,7 @@ func (f *Fencer) changeLeased(addrs []netip.Addr) {
 // because this host may be a real server of the new owner.
 func (f *Fencer) Settle() {
 	f.Sync()
+	f.verify()
 	if l := &f.lease; len(l.released) > 0 && f.knowsLifetimes() && f.host.Idle() {
 		f.check(f.kernel.Free(sortedAddrs(l.released)))
 		clear(l.released)

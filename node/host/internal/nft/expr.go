@@ -45,13 +45,13 @@ var (
 )
 
 const (
-	ipFamily   = metaKey(expr.MetaKeyNFPROTO)
-	ipProtocol = metaKey(expr.MetaKeyL4PROTO)
-	inDevice   = metaKey(expr.MetaKeyIIF)
-	inType     = metaKey(expr.MetaKeyIIFTYPE)
-	outDevice  = metaKey(expr.MetaKeyOIF)
-	packetType = metaKey(expr.MetaKeyPKTTYPE)
-	packetMark = metaKey(expr.MetaKeyMARK)
+	ipFamily       = metaKey(expr.MetaKeyNFPROTO)
+	ipProtocol     = metaKey(expr.MetaKeyL4PROTO)
+	inDevice       = metaKey(expr.MetaKeyIIF)
+	inType         = metaKey(expr.MetaKeyIIFTYPE)
+	outDevice      = metaKey(expr.MetaKeyOIF)
+	packetMark     = metaKey(expr.MetaKeyMARK)
+	packetPriority = metaKey(expr.MetaKeyPRIORITY)
 
 	loopback     = 1 // index of lo in every network namespace
 	dynsetDelete = 2 // NFT_DYNSET_OP_DELETE, since Linux 5.4
@@ -69,8 +69,15 @@ func below(o operand, value ...byte) terms {
 	return terms{o.load(), &expr.Cmp{Op: expr.CmpOpLt, Register: 1, Data: value}}
 }
 
-func isLoopback(device metaKey) terms {
-	return equals(device, binary.NativeEndian.AppendUint32(nil, loopback)...)
+// number encodes a value of packet metadata.
+func number(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }
+
+func isLoopback(device metaKey) terms { return equals(device, number(loopback)...) }
+
+// toLocalAddress matches if the destination is an address of this host, or of the incoming interface.
+func toLocalAddress(onInterface bool) terms {
+	return terms{&expr.Fib{Register: 1, ResultADDRTYPE: true, FlagDADDR: true, FlagIIF: onInterface},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: number(unix.RTN_LOCAL)}}
 }
 
 func fromEthernet() terms {
@@ -101,6 +108,13 @@ func updateSet(o operand, s *nftables.Set, timeout time.Duration) terms {
 func deleteFromSet(o operand, s *nftables.Set) terms {
 	return terms{o.load(), &expr.Dynset{SrcRegKey: 1, SetName: s.Name, SetID: s.ID, Operation: dynsetDelete}}
 }
+
+func setMeta(k metaKey, value uint32) terms {
+	return terms{&expr.Immediate{Register: 1, Data: number(value)},
+		&expr.Meta{Key: expr.MetaKey(k), SourceRegister: true, Register: 1}}
+}
+
+func untrack() terms { return terms{&expr.Notrack{}} }
 
 func accept() terms { return terms{&expr.Verdict{Kind: expr.VerdictAccept}} }
 

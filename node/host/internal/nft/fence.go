@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/nftables"
@@ -19,7 +20,8 @@ import (
 // record.
 type Fence struct {
 	arp, ip4, ip6 int
-	style         setStyle // of the last successful Apply
+	dialect       // of the last successful Apply
+	installed     atomic.Pointer[layout]
 }
 
 // ErrNoFence means that no rule consumed a control packet: the tables are missing, were restored
@@ -91,22 +93,37 @@ func (f *Fence) Apply(spec FenceSpec) error {
 	if err != nil && !errors.Is(err, ErrNoFence) {
 		return err
 	}
-	replace, style := err != nil, f.style
-	err = installFence(spec, style, replace)
-	if errors.Is(err, unix.EOPNOTSUPP) && style == dynamicSets {
-		style = timeoutSets
-		err = installFence(spec, style, replace)
-		// Some kernels accept dynamic sets until leases need deletion. A set's flags cannot be changed.
-		if err != nil && !replace {
-			err = installFence(spec, style, true)
-		}
+	replace, d := err != nil || lacksControl(), f.dialect
+	l, err := d.install(spec, replace)
+	if errors.Is(err, unix.ENOENT) && !d.passesNAT { // the kernel's answer to an unknown expression
+		d = dialect{style: f.style, passesNAT: true}
+		l, err = d.install(spec, replace)
 	}
 	if err != nil {
 		return fmt.Errorf("nftables: %w", err)
 	}
-	f.style = style
+	f.dialect = d
+	f.installed.Store(l)
 	return nil
 }
+
+// install is installFence, and changes d to timeoutSets if the kernel needs that.
+func (d *dialect) install(spec FenceSpec, replace bool) (*layout, error) {
+	l, err := installFence(spec, *d, replace)
+	if errors.Is(err, unix.EOPNOTSUPP) && d.style == dynamicSets {
+		d.style = timeoutSets
+		l, err = installFence(spec, *d, replace)
+		// Some kernels accept dynamic sets until leases need deletion. A set's flags cannot be changed.
+		if err != nil && !replace {
+			l, err = installFence(spec, *d, true)
+		}
+	}
+	return l, err
+}
+
+// PassesNAT reports whether the kernel has accepted only tables that DNAT can bypass. It must not run
+// concurrently with Apply.
+func (f *Fence) PassesNAT() bool { return f.passesNAT }
 
 // Heartbeat tells the tables that the daemon is running. Set ipv6 if there is an IPv6 VIP.
 func (f *Fence) Heartbeat(ipv6 bool) error {
@@ -176,7 +193,8 @@ func (f *Fence) sendARP(c command, a netip.Addr) error {
 	return nil
 }
 
-// sendIP takes EPERM for the acknowledgement: the rule that consumes the packet drops it.
+// sendIP takes EPERM for the acknowledgement: the rule that consumes the packet drops it. So may a
+// firewall if that rule is missing, which Verify finds.
 func (f *Fence) sendIP(c command, a netip.Addr) error {
 	var err error
 	if a.Is4() {

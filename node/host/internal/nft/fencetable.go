@@ -3,7 +3,6 @@ package nft
 import (
 	"encoding/binary"
 	"errors"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -12,8 +11,6 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
-
-	"quorate/node/host/internal/neigh"
 )
 
 // FenceTable is the name of two nftables tables, in the families arp and inet. They implement two
@@ -33,6 +30,7 @@ const (
 	fencePriority = -300 // before conntrack, IPVS and ordinary filters
 	fenceSetSize  = 1 << 18
 	maxSuccessors = 256
+	guardSet      = "not_restored"
 	// fenceBuffer is the socket buffer for one transaction, which lists every VIP.
 	fenceBuffer = 16 << 20
 )
@@ -71,29 +69,36 @@ func fenceTransaction() (*nftables.Conn, error) {
 	return c, err
 }
 
+// dialect is how the tables are adapted to a kernel. The zero value needs all features.
+type dialect struct {
+	style     setStyle
+	passesNAT bool // without the expressions fib and notrack
+}
+
 // installFence writes both tables in one transaction. With replace, it deletes them first.
-func installFence(spec FenceSpec, style setStyle, replace bool) error {
+func installFence(spec FenceSpec, d dialect, replace bool) (*layout, error) {
 	c, err := fenceTransaction()
 	if err != nil {
-		return err
+		return nil, err
 	}
+	l := &layout{rules: map[part]int{}, elements: map[part]int{}}
 	for _, family := range fenceFamilies {
 		t := c.AddTable(&nftables.Table{Name: FenceTable, Family: family})
 		if replace {
 			c.DelTable(t)
 			c.AddTable(t)
 		}
-		b := fenceBuilder{c: c, t: t, spec: spec, style: style}
+		b := fenceBuilder{c: c, t: t, spec: spec, dialect: d, layout: l}
 		if family == nftables.TableFamilyARP {
 			b.arp()
 		} else {
 			b.inet()
 		}
 		if b.err != nil {
-			return b.err
+			return nil, b.err
 		}
 	}
-	return c.Flush()
+	return l, c.Flush()
 }
 
 // RemoveFence deletes the tables, so the host answers for all its addresses.
@@ -110,11 +115,12 @@ func RemoveFence() error {
 
 // fenceBuilder queues the content of one table.
 type fenceBuilder struct {
-	c     *nftables.Conn
-	t     *nftables.Table
-	spec  FenceSpec
-	style setStyle
-	err   error
+	c    *nftables.Conn
+	t    *nftables.Table
+	spec FenceSpec
+	dialect
+	layout *layout
+	err    error
 
 	lastSet    uint32
 	running    *nftables.Set
@@ -142,8 +148,8 @@ func (b *fenceBuilder) set(s nftables.Set) *nftables.Set {
 }
 
 func (b *fenceBuilder) add(s *nftables.Set, list []nftables.SetElement) {
-	for part := range slices.Chunk(list, elementBatch) {
-		b.err = errors.Join(b.err, b.c.SetAddElements(s, part))
+	for chunk := range slices.Chunk(list, elementBatch) {
+		b.err = errors.Join(b.err, b.c.SetAddElements(s, chunk))
 	}
 }
 
@@ -160,6 +166,7 @@ func (b *fenceBuilder) chain(name string, hook *nftables.ChainHook) *nftables.Ch
 }
 
 func (b *fenceBuilder) rule(ch *nftables.Chain, parts ...terms) {
+	b.layout.rules[part{b.t.Family, ch.Name}]++
 	b.c.AddRule(&nftables.Rule{Table: b.t, Chain: ch, Exprs: slices.Concat(parts...)})
 }
 
@@ -167,7 +174,7 @@ func (b *fenceBuilder) rule(ch *nftables.Chain, parts ...terms) {
 func (b *fenceBuilder) begin(key operand, keyType nftables.SetDatatype) {
 	b.running = b.set(nftables.Set{Name: "running", KeyType: keyType, Dynamic: true, HasTimeout: true, Size: 16})
 	b.runningKey = key
-	b.guard = b.set(nftables.Set{Name: "not_restored", KeyType: nftables.TypeMark, Dynamic: true, Size: 1})
+	b.guard = b.set(nftables.Set{Name: guardSet, KeyType: nftables.TypeMark, Dynamic: true, Size: 1})
 	b.add(b.guard, []nftables.SetElement{{Key: []byte{0xff, 0xff, 0xff, 0xff}}})
 	b.control = b.chain("control", nil)
 }
@@ -189,9 +196,10 @@ func (b *fenceBuilder) daemonDead() terms {
 	return slices.Concat(notInSet(b.runningKey, b.running), b.notRestored())
 }
 
-// expired matches if the address in a field is in the timed fence and its lifetime has ended.
+// expired matches if the address in a field is in the timed fence and its lifetime has ended. The
+// order of the lookups lets a packet for a leased VIP pass after the first.
 func (b *fenceBuilder) expired(s vipSets, address field) terms {
-	return slices.Concat(inSet(address, s.fenced), notInSet(address, s.alive), b.notRestored())
+	return slices.Concat(notInSet(address, s.alive), inSet(address, s.fenced), b.notRestored())
 }
 
 func (b *fenceBuilder) timed() bool { return len(b.spec.Lifetimes) > 0 }
@@ -213,12 +221,15 @@ func (b *fenceBuilder) vipSets(ipv6 bool) (s vipSets) {
 		b.c.FlushSet(s.fenced)
 	}
 	var held []nftables.SetElement
+	seen := map[[16]byte]bool{} // a link-local VIP may be held on several interfaces
 	for _, a := range b.spec.VIPs {
-		if a.Is6() == ipv6 {
+		if a.Is6() == ipv6 && !seen[a.As16()] {
+			seen[a.As16()] = true
 			held = append(held, nftables.SetElement{Key: a.AsSlice()})
 		}
 	}
 	b.add(s.held, held)
+	b.layout.elements[part{b.t.Family, s.held.Name}] = len(held)
 	return s
 }
 
@@ -281,56 +292,5 @@ func (b *fenceBuilder) arp() {
 	if b.timed() {
 		b.rule(in, b.expired(s, arpTarget), drop())
 		b.rule(out, b.expired(s, arpSender), drop())
-	}
-}
-
-// inet drops packets for a silenced VIP before IPVS sees them, and neighbour discovery in its name.
-func (b *fenceBuilder) inet() {
-	b.begin(ipFamily, nftables.TypeNFProto)
-	successors := b.set(nftables.Set{Name: "successors", KeyType: nftables.TypeEtherAddr, Dynamic: true,
-		Size: maxSuccessors})
-	b.c.FlushSet(successors)
-	pre := b.chain("prerouting", nftables.ChainHookPrerouting)
-	in, out := b.chain("input", nftables.ChainHookInput), b.chain("output", nftables.ChainHookOutput)
-	// A forwarded packet passes all three hooks, so each begins with one test that lets it leave.
-	// IANA has numbered TCP, UDP and both kinds of IP tunnel below ICMPv6.
-	b.rule(pre, differs(packetType, unix.PACKET_MULTICAST), accept())
-	b.rule(out, below(ipProtocol, neigh.ProtocolICMPv6), accept())
-	if !b.timed() {
-		b.rule(in, inSet(b.runningKey, b.running), accept())
-	}
-	b.rule(out, isLoopback(outDevice), equals(ipProtocol, controlProtocol), b.notRestored(), jump(b.control))
-	b.onHeartbeat(firstWord)
-	b.on(nil, firstWord, commandProbe)
-	for _, f := range []struct {
-		number, icmp, announcement byte
-		source, dest               field
-		allHosts                   netip.Addr
-	}{
-		{unix.NFPROTO_IPV4, unix.IPPROTO_ICMP, neigh.ICMPEchoReply, ip4Source, ip4Dest, neigh.AllHosts},
-		{unix.NFPROTO_IPV6, neigh.ProtocolICMPv6, neigh.NeighbourAdvertisement, ip6Source, ip6Dest, neigh.AllNodes},
-	} {
-		s, family, group := b.vipSets(f.allHosts.Is6()), equals(ipFamily, f.number), neigh.MulticastMAC(f.allHosts)
-		b.onLeases(family, firstWord, f.source, s)
-		// The host's own multicast packets are looped back without an Ethernet header, and do not match.
-		b.rule(pre, family, equals(f.dest, f.allHosts.AsSlice()...), equals(ipProtocol, f.icmp),
-			equals(icmpType, f.announcement), fromEthernet(), equals(etherDest, group[:]...),
-			inSet(f.source, s.held), b.daemonDead(), addToSet(f.source, s.lost), addToSet(etherSource, successors))
-		// This host may be a real server of its successor, so forwarded and tunnelled packets pass.
-		b.rule(in, family, inSet(f.dest, s.lost), fromEthernet(), notInSet(etherSource, successors),
-			b.daemonDead(), drop())
-		if b.timed() {
-			b.rule(in, family, b.expired(s, f.dest), drop())
-		}
-		if f.allHosts.Is4() {
-			continue
-		}
-		for _, kind := range []byte{neigh.NeighbourSolicitation, neigh.NeighbourAdvertisement} {
-			nd := slices.Concat(family, equals(ipProtocol, f.icmp), equals(icmpType, kind))
-			b.rule(out, nd, inSet(f.source, s.lost), b.daemonDead(), drop())
-			if b.timed() {
-				b.rule(out, nd, b.expired(s, f.source), drop())
-			}
-		}
 	}
 }

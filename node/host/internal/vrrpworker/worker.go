@@ -106,8 +106,9 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		w.lookout = lookout.New(cfg.Log)
 	}
 	w.fence = fencing.New(fencing.Host{Log: cfg.Log, Do: w.loop.Do, Report: w.report.Event,
-		Idle: func() bool { return w.install.Since()() },
-		VIPs: func() map[netip.Addr]bool { return *w.vips.Load() }})
+		Condition: w.report.SetCondition,
+		Idle:      func() bool { return w.install.Since()() },
+		VIPs:      func() map[netip.Addr]bool { return *w.vips.Load() }})
 	w.prime()
 	loop.LockMemory(cfg.Log)
 	if cfg.Show {

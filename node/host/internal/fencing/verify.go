@@ -1,0 +1,47 @@
+package fencing
+
+import (
+	"errors"
+	"time"
+
+	"quorate/node"
+	"quorate/node/host/clock"
+	"quorate/node/host/internal/nft"
+)
+
+// verifyEvery is the time between two comparisons of the tables with what was installed.
+const verifyEvery = 5 * time.Second
+
+// verify starts such a comparison if one is due. A host without VIPs needs none, because it rewrites the
+// tables when it gets one.
+func (f *Fencer) verify() {
+	now, spec := clock.Instant(), f.applied
+	if spec == nil || len(spec.VIPs) == 0 || f.busy || f.verifying || now < f.verifyAt {
+		return
+	}
+	f.verifying, f.verifyAt = true, now+verifyEvery
+	go func() {
+		err := f.kernel.Verify()
+		f.host.Do(func() {
+			f.verifying = false
+			switch {
+			case errors.Is(err, nft.ErrNoFence) && f.applied == spec:
+				f.check(err)
+				f.Sync()
+			case err != nil:
+				f.host.Log.Debug("cannot verify the nftables fence", "error", err)
+			}
+		})
+	}()
+}
+
+// reportNAT says so if the kernel supports only a fence that DNAT can bypass.
+func (f *Fencer) reportNAT(passes bool) {
+	var c node.Condition
+	if passes {
+		c = node.Condition{Remark: true, Text: "the VIP fence cannot stop traffic that DNAT redirects, for " +
+			"example to a container: the kernel lacks the nftables expression fib or notrack",
+			Todo: "if this host uses DNAT on a VIP, run modprobe -a nft_fib_inet nft_ct, and restart clusterd"}
+	}
+	f.host.Condition("fence for DNAT traffic", c)
+}

@@ -1,0 +1,120 @@
+package nft
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// part is a chain or a set of a fence table.
+type part struct {
+	family nftables.TableFamily
+	name   string
+}
+
+func (p part) table() *nftables.Table { return &nftables.Table{Name: FenceTable, Family: p.family} }
+
+// layout is what a transaction has installed.
+type layout struct {
+	rules    map[part]int // of each chain
+	elements map[part]int // of each set that only transactions change
+	// intactAt is the ruleset's generation at which all of it was last found, or 0.
+	intactAt uint32
+}
+
+// Verify returns ErrNoFence if another program has removed, emptied or replaced a part of what Apply
+// installed. Control packets cannot tell: they do not pass every chain, and a firewall that drops them
+// looks like an acknowledgement. While the ruleset is unchanged, Verify costs one netlink request. It
+// must not run concurrently with itself, and its result is void if it overlaps with Apply.
+func (f *Fence) Verify() error {
+	l := f.installed.Load()
+	if l == nil {
+		return ErrNoFence
+	}
+	now, err := generation()
+	if err == nil && now != l.intactAt {
+		err = l.verify()
+	}
+	if err == nil {
+		l.intactAt = now
+	}
+	return err
+}
+
+func (l *layout) verify() error {
+	c, err := nftables.New(nftables.AsLasting())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.CloseLasting() }()
+	for p, want := range l.rules {
+		rules, err := c.GetRules(p.table(), &nftables.Chain{Name: p.name}) // a missing chain has none
+		if err != nil {
+			return fmt.Errorf("read the chain %s: %w", p.name, err)
+		}
+		if len(rules) != want || slices.ContainsFunc(rules, restored) {
+			return ErrNoFence
+		}
+	}
+	for p, want := range l.elements {
+		found, err := c.GetSetElements(&nftables.Set{Table: p.table(), Name: p.name})
+		if err != nil {
+			return fmt.Errorf("read the set %s: %w", p.name, err)
+		}
+		if len(found) < want { // a set that is being resized may list elements twice
+			return ErrNoFence
+		}
+	}
+	return nil
+}
+
+// restored reports whether a rule was loaded from a saved ruleset; see fenceBuilder.notRestored.
+func restored(r *nftables.Rule) bool { return hasGuard(r, false) }
+
+func hasGuard(r *nftables.Rule, inverted bool) bool {
+	return slices.ContainsFunc(r.Exprs, func(e expr.Any) bool {
+		d, ok := e.(*expr.Dynset)
+		return ok && d.SetName == guardSet && d.Invert == inverted
+	})
+}
+
+// lacksControl reports whether the inet table has no rule that could consume a control packet. It
+// returns false if the table cannot be read.
+func lacksControl() bool {
+	c, err := nftables.New()
+	if err != nil {
+		return false
+	}
+	rules, err := c.GetRules(part{family: nftables.TableFamilyINet}.table(), &nftables.Chain{Name: "output"})
+	return err == nil && !slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return hasGuard(r, true) })
+}
+
+// generation returns a number that every nftables transaction changes. It is never 0.
+func generation() (uint32, error) {
+	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = c.Close() }()
+	const header = 4 // struct nfgenmsg
+	replies, err := c.Execute(netlink.Message{Data: make([]byte, header),
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request}})
+	if err != nil {
+		return 0, err
+	}
+	for _, m := range replies {
+		attributes, _ := netlink.UnmarshalAttributes(m.Data[min(header, len(m.Data)):])
+		for _, a := range attributes {
+			if a.Type == unix.NFTA_GEN_ID && len(a.Data) == 4 {
+				return binary.BigEndian.Uint32(a.Data), nil
+			}
+		}
+	}
+	return 0, errors.New("the kernel reported no ruleset generation")
+}
