@@ -173,7 +173,7 @@ func TestFromOneHostToThree(t *testing.T) {
 	t.Logf("%d requests were served", served)
 
 	w.sh("rs2", "ip addr del 192.168.2.240/32 dev lo")
-	w.comesToPrint(40*time.Second, "d1", "status", "DEGRADED", "some test connections")
+	w.comesToPrint(100*time.Second, "d1", "status", "DEGRADED", "some test connections")
 	w.sh("d1", "iptables-legacy -A INPUT -p tcp --dport 80 -j DROP")
-	w.comesToPrint(60*time.Second, "d1", "status", "CRITICAL", "all test connections", "d1 MASTER")
+	w.comesToPrint(80*time.Second, "d1", "status", "CRITICAL", "all test connections", "d1 MASTER")
 }

@@ -22,18 +22,22 @@ func TestVIPProbe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	w.dropPort("d1", "80")
+	// About as strict as "ufw limit".
+	w.sh("d1", "nft 'table inet ufw { chain in { type filter hook input priority -1; tcp dport 80 "+
+		"tcp flags syn limit rate over 2/minute burst 5 packets counter drop; }; }'")
 	w.form("d1", "d2")
 	w.ctl("d1", "push", w.write("probe.conf", pairConf+
 		strings.NewReplacer("VI_1", "VI_6", "192.168.2.240", "fd00::240/64").Replace(pairConf)+
 		"cluster {\n vip_probe 192.168.2.240 80\n vip_probe fd00::240 443\n}\n"))
-	w.dropPort("d1", "80")
 	w.comesToPrint(30*time.Second, "d1", "status", "CRITICAL", "!:443",
 		"192.168.2.240:80: all test connections to this service get no reply", "tested from d2")
 	w.prints("d1", "doctor", 1, "the firewall drops client packets to tcp 192.168.2.240:80")
 	w.sh("d1", "nft delete table inet block")
-	w.comesToPrint(15*time.Second, "d1", "status", "HEALTHY")
 	_ = six.Close()
-	w.comesToPrint(30*time.Second, "d1", "status", "[fd00::240]:443: all test connections to this service are refused")
+	w.comesToPrint(60*time.Second, "d1", "status", "!192.168.2.240:80:",
+		"[fd00::240]:443: all test connections to this service are refused")
+	w.sh("d1", "nft list table inet ufw | grep 'counter packets 0 '")
 	w.prints("d1", "events --node d2", 0, "path.probe", "!-> MASTER")
 }
 

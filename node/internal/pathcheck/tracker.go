@@ -3,6 +3,7 @@ package pathcheck
 import (
 	"iter"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"sort"
@@ -16,15 +17,22 @@ import (
 const (
 	// Round is the time between two calls of Pick.
 	Round = 2 * time.Second
-	// interval is the shortest time between the probes of a service that works.
-	interval = 10 * time.Second
-	// maxTargets limits the services of one round. Half of the slots go to failing services first.
+	// interval is the time between the probes of a service, and the shortest time between two bursts of
+	// this director. It exceeds the 30 s in which "ufw limit" allows rateLimit connections from a source, to
+	// all limited ports together.
+	interval, rateLimit = 32 * time.Second, 5
+	// A probe is one connection attempt. After a loss, a burst tells whether all real servers are affected.
+	burst = 3
+	// confirmAfter is the shortest time between a loss and the burst. It is longer than a failover takes.
+	confirmAfter = 10 * time.Second
+	// maxTargets limits the services of one round.
 	maxTargets = 8
-	// A probe opens several connections, so that the scheduler sends them to different real servers.
-	usualBurst, suspectBurst = 2, 4
-	// reportAfter probes with losses span more time than a failover takes. clearAfter probes in a row
-	// without a loss end the suspicion.
-	reportAfter, clearAfter = 4, 3
+	// A service is down after downAfter attempts in a row have failed. It loses some connections after
+	// lossyAfter probes with a loss.
+	downAfter, lossyAfter = 1 + burst, 3
+	// After quietAfter successful attempts in a row, losses are no longer reported. After clearAfter they
+	// are forgotten.
+	quietAfter, clearAfter = 2 * burst, 4 * burst
 	// forgetAfter is how long a service is remembered after it has left the list of targets.
 	forgetAfter = time.Hour
 	// maxReported limits the conditions, since all services of a VIP can fail together.
@@ -40,18 +48,27 @@ type Probe struct {
 // Result is the outcome of a Probe. Sent is 0 if the probe could not be sent.
 type Result struct {
 	Target                  netip.AddrPort
+	Owner                   [6]byte // the MAC address that the probe was sent to
 	Sent, Accepted, Refused int
 }
 
 // Tracker holds the probe history of all services. The zero value is ready for use.
 type Tracker struct {
 	targets map[netip.AddrPort]*target
-	failing []*target // those with losses, in the order in which the losses began
+	failing []*target     // those with losses, in the order in which the losses began
+	burstAt time.Duration // no burst before this time
+	sent    []attempt     // the attempts of the last interval
+}
+
+type attempt struct {
+	to *target
+	at time.Duration
 }
 
 type target struct {
 	addr        netip.AddrPort
 	listed, due time.Duration
+	owner       [6]byte
 	// expected means that the service has answered before, or that the file names it. Otherwise a firewall
 	// may reject this director on purpose.
 	expected bool
@@ -61,9 +78,14 @@ type target struct {
 type losses struct {
 	since      time.Duration
 	bad        int // probes with a loss
-	dead, good int // the latest probes in a row that lost everything, or nothing
+	dead, good int // attempts of the latest probes in a row that lost everything, or nothing
 	refused    bool
+	lastBurst  time.Duration
 }
+
+func (l *losses) down() bool { return l.dead >= downAfter }
+
+func (l *losses) reported() bool { return l.down() || l.bad >= lossyAfter && l.good < quietAfter }
 
 // Pick returns the probes of this round. targets yields each service that should work now, and whether
 // the file names it explicitly.
@@ -72,11 +94,15 @@ func (t *Tracker) Pick(now time.Duration, targets iter.Seq2[netip.AddrPort, bool
 		t.targets = map[netip.AddrPort]*target{}
 	}
 	var next []*target // the most overdue ones
+	services := 0
 	for addr, named := range targets {
 		x := t.targets[addr]
 		if x == nil {
 			x = &target{addr: addr}
 			t.targets[addr] = x
+		}
+		if x.listed != now {
+			services++
 		}
 		if x.listed, x.expected = now, x.expected || named; x.due <= now && !slices.Contains(next, x) {
 			at := sort.Search(len(next), func(k int) bool { return next[k].due > x.due })
@@ -87,13 +113,27 @@ func (t *Tracker) Pick(now time.Duration, targets iter.Seq2[netip.AddrPort, bool
 	for _, x := range slices.Clone(t.failing) {
 		if x.listed != now {
 			t.clear(x)
-		} else if len(probes) < maxTargets/2 && (x.expected || x.bad < reportAfter) {
-			probes, x.due = append(probes, Probe{x.addr, suspectBurst}), now+interval
+		}
+	}
+	t.sent = slices.DeleteFunc(t.sent, func(a attempt) bool { return now-a.at >= interval })
+	room := math.MaxInt
+	if services <= rateLimit { // more services cannot all be probed within the limit
+		room = rateLimit - len(t.sent)
+	}
+	send := func(x *target, count int) {
+		probes, x.due = append(probes, Probe{x.addr, count}), now+interval
+		t.sent = append(t.sent, slices.Repeat([]attempt{{x, now}}, count)...)
+	}
+	if x := t.suspect(now); x != nil {
+		if room -= burst; room >= 0 { // otherwise the other probes wait with it
+			send(x, burst)
+			x.lastBurst, t.burstAt = now, now+interval
 		}
 	}
 	for _, x := range next {
-		if x.due <= now && len(probes) < maxTargets {
-			probes, x.due = append(probes, Probe{x.addr, usualBurst}), now+interval
+		if x.due <= now && len(probes) < maxTargets && room > 0 {
+			send(x, 1)
+			room--
 		}
 	}
 	return probes
@@ -104,25 +144,49 @@ func (t *Tracker) clear(x *target) {
 	t.failing = slices.DeleteFunc(t.failing, func(o *target) bool { return o == x })
 }
 
+// suspect returns the service that gets a burst now, if any. A service that is down gets none, so a
+// rate limit that the usual probes do not exceed can expire.
+func (t *Tracker) suspect(now time.Duration) (first *target) {
+	if now < t.burstAt {
+		return nil
+	}
+	for _, x := range t.failing {
+		if x.down() || now < x.due-interval+confirmAfter {
+			continue
+		}
+		if first == nil || x.expected && !first.expected ||
+			x.expected == first.expected && x.lastBurst < first.lastBurst {
+			first = x
+		}
+	}
+	return first
+}
+
 // Record takes the result of a probe.
 func (t *Tracker) Record(now time.Duration, r Result) {
 	x := t.targets[r.Target]
-	switch {
-	case x == nil:
+	if x == nil {
 		return
-	case r.Sent == 0: // no host has the VIP, which the status reports anyway
+	}
+	if r.Sent == 0 { // no host has the VIP, which the status reports anyway
 		t.clear(x)
+		t.sent = slices.DeleteFunc(t.sent, func(a attempt) bool { return a == attempt{x, x.due - interval} })
 		x.due = now
-	case r.Accepted == r.Sent:
-		if x.good++; x.good >= clearAfter || x.dead >= reportAfter || !x.expected {
+		return
+	}
+	if r.Owner != x.owner && !x.down() { // the failover explains the losses
+		t.clear(x)
+	}
+	if x.owner = r.Owner; r.Accepted == r.Sent {
+		if x.good += r.Sent; x.good >= clearAfter || x.down() || !x.expected {
 			t.clear(x)
 		}
 		x.dead = 0
-	default:
+	} else {
 		if x.bad++; x.bad == 1 {
 			x.since, t.failing = now, append(t.failing, x)
 		}
-		if x.dead++; r.Accepted > 0 {
+		if x.dead += r.Sent; r.Accepted > 0 {
 			x.dead = 0
 		}
 		x.good, x.refused = 0, r.Refused > 0
@@ -134,7 +198,7 @@ func (t *Tracker) Record(now time.Duration, r Result) {
 func (t *Tracker) Conditions() (list []event.Condition) {
 	for _, expected := range []bool{true, false} {
 		for _, x := range t.failing {
-			if x.expected == expected && x.bad >= reportAfter && len(list) < maxReported {
+			if x.expected == expected && x.reported() && len(list) < maxReported {
 				list = append(list, x.condition())
 			}
 		}
@@ -154,7 +218,7 @@ func (x *target) condition() event.Condition {
 			"succeeded so far"
 		c.Todo = "if clients cannot connect either, run clusterctl doctor --all. If they can connect, a " +
 			"firewall probably blocks only the test connections"
-	case x.dead >= reportAfter:
+	case x.down():
 		c.Critical, c.Text = true, "all test connections to this service "+fail+", so clients probably fail too"
 		c.Todo = "check the firewall and the service on the VIP's owner: clusterctl doctor --all"
 	default:

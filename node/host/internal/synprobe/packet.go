@@ -47,18 +47,29 @@ func checksum(b []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// replyFilter passes the packets that acknowledge seq.
+// forThisHost begins a filter. It drops frames for other hosts, such as a probe that a switch floods.
+func forThisHost() []bpf.Instruction {
+	return []bpf.Instruction{bpf.LoadExtension{Num: bpf.ExtType},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.PACKET_HOST, SkipTrue: 1}, bpf.RetConstant{}}
+}
+
+// replyFilter passes the packets that have or acknowledge seq.
 func replyFilter(six bool, seq uint32) []bpf.Instruction {
 	var header bpf.Instruction = bpf.LoadMemShift{}
 	if six {
 		header = bpf.LoadConstant{Dst: bpf.RegX, Val: ipv6Len}
 	}
-	return []bpf.Instruction{header, bpf.LoadIndirect{Off: 8, Size: 4},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: seq + 1, SkipFalse: 1}, bpf.RetConstant{Val: 128}, bpf.RetConstant{}}
+	return []bpf.Instruction{header,
+		bpf.LoadIndirect{Off: 4, Size: 4}, bpf.JumpIf{Cond: bpf.JumpEqual, Val: seq, SkipTrue: 2},
+		bpf.LoadIndirect{Off: 8, Size: 4}, bpf.JumpIf{Cond: bpf.JumpEqual, Val: seq + 1, SkipFalse: 1},
+		bpf.RetConstant{Val: 128}, bpf.RetConstant{}}
 }
 
 // parseReply returns the destination port of a reply to the SYN with seq, and whether it accepts the
 // connection. It ignores the source: a NAT server in this director's subnet replies from its own address.
+//
+// The SYN itself counts as accepted: the owner has chosen this host as the real server. No reply would
+// follow, because Linux discards a packet that comes from its own address.
 func parseReply(b []byte, seq uint32) (port uint16, accepted, ok bool) {
 	if len(b) < ipv4Len {
 		return 0, false, false
@@ -72,6 +83,10 @@ func parseReply(b []byte, seq uint32) (port uint16, accepted, ok bool) {
 	}
 	tcp := b[header:]
 	flags := tcp[13] & (flagSYN | flagRST | flagACK)
+	if flags == flagSYN {
+		returned := binary.BigEndian.Uint32(tcp[4:]) == seq
+		return binary.BigEndian.Uint16(tcp), returned, returned
+	}
 	accepted = flags == flagSYN|flagACK
 	return binary.BigEndian.Uint16(tcp[2:]), accepted,
 		binary.BigEndian.Uint32(tcp[8:]) == seq+1 && (accepted || flags == flagRST|flagACK)

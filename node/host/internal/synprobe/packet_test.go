@@ -22,6 +22,7 @@ func FuzzParseReply(f *testing.F) {
 			f.Errorf("%s: got port %d, accepted %v, ok %v", addr, port, accepted, ok)
 		}
 		f.Add(reply)
+		f.Add(segment(a, a, seq, flagSYN))
 	}
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		if _, _, ok := parseReply(packet, seq); !ok {

@@ -38,7 +38,7 @@ func Run(dev string, p pathcheck.Probe) (pathcheck.Result, error) {
 	}
 	sock := os.NewFile(uintptr(fd), "probe")
 	defer func() { _ = sock.Close() }()
-	if err := errors.Join(frame.Attach(fd, replyFilter(vip.Is6(), seq)),
+	if err := errors.Join(frame.Attach(fd, append(forThisHost(), replyFilter(vip.Is6(), seq)...)),
 		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: owner.Protocol})); err != nil {
 		return r, err
 	}
@@ -64,7 +64,7 @@ func Run(dev string, p pathcheck.Probe) (pathcheck.Result, error) {
 	if err := sock.SetReadDeadline(time.Now().Add(replyTimeout)); err != nil {
 		return r, err
 	}
-	r.Sent = p.Count
+	r.Sent, r.Owner = p.Count, [6]byte(owner.Addr[:6])
 	r.Accepted, r.Refused = collect(sock, seq, waiting)
 	return r, nil
 }
