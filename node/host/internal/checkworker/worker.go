@@ -127,6 +127,7 @@ func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
 	if p := w.cfg.Policy(); p != nil {
 		wg.Go(func() { w.loop.WatchPolicy(bg, p, clock.Every) })
 	}
+	wg.Go(func() { w.loop.WatchRunner(bg, w.notifiers, clock.Every) })
 	if w.cfg.BFD {
 		w.bfd = bfd.New(func(b node.BFDSession) { w.loop.Post(b) }, nil, w.loop.ErrorSink())
 		wg.Go(func() { w.bfd.Run(bg) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"quorate/config"
@@ -18,16 +19,21 @@ const mailGrace = 500 * time.Millisecond
 
 // Notifiers are a worker's notify scripts, FIFOs and mail.
 type Notifiers struct {
-	Scripts *notify.Scripts
-	fifos   *notify.Fifos
-	mailer  *notify.Mailer
-	mails   bool // false: one director's cluster worker sends mail for all
+	Scripts  *notify.Scripts
+	fifos    *notify.Fifos
+	mailer   *notify.Mailer
+	mails    bool        // false: one director's cluster worker sends mail for all
+	scripted atomic.Bool // the configuration runs scripts
 }
 
 // NewNotifiers returns notifiers that report their results to l.
 func NewNotifiers(l *Loop) *Notifiers {
 	o := &Notifiers{Scripts: notify.NewScripts(l.cfg.Log, func(r node.ScriptResult) { l.Post(r) })}
 	o.Scripts.Spawn.Policy = l.cfg.Policy()
+	o.Scripts.Spawn.Sandboxed = func(script string, cause error) {
+		l.cfg.Log.Warn("Running scripts inside clusterd's sandbox, because quorate-scripts.service is unreachable",
+			"script", script, "error", cause)
+	}
 	o.Scripts.Told = func(n notify.Notified) { l.Do(func() { l.report.ScriptResult(n) }) }
 	o.fifos = &notify.Fifos{Trouble: l.report.SetError, Policy: l.cfg.Policy(), Start: o.Scripts.Start}
 	o.mailer = notify.NewMailer(l.cfg.Log, func(err error) { l.Do(func() { l.report.MailResult(err) }) })
@@ -37,6 +43,7 @@ func NewNotifiers(l *Loop) *Notifiers {
 // Configure applies a configuration. pipes are the FIFOs that this worker writes to.
 func (o *Notifiers) Configure(c *config.Config, clustered bool, pipes ...config.Fifo) {
 	g := c.Global
+	o.scripted.Store(len(c.Programs()) > 0)
 	o.Scripts.SetIdentity(spawn.IdentityOf(g))
 	o.Scripts.SetNotifyTimeout(g.NotifyScriptTimeout.V)
 	o.Scripts.SetInOrder(g.NotifyInOrder.V)

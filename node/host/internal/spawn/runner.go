@@ -76,11 +76,13 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) 
 	}
 	o := request{Argv: c.Argv, Extra: extra, User: c.User, Group: c.Group, OwnUser: id.User, OwnGroup: id.group,
 		Secure: id.Secure, Umask: id.umask}
+	var cause error
 	for end := time.Now().Add(runnerAway); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		conn, answers, first, err := r.ask(o)
-		if err != nil {
+		if cause = err; err != nil {
 			continue
 		}
+		r.absent.Store(nil)
 		if first.Error != "" {
 			_ = conn.Close()
 			if first.Errno != 0 {
@@ -99,8 +101,22 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) 
 		}()
 		return p, nil
 	}
-	r.absent.Store(new(time.Now().Add(runnerAbsent)))
+	if r.absent.Swap(new(time.Now().Add(runnerAbsent))) == nil && s.Sandboxed != nil {
+		s.Sandboxed(c.Argv[0], cause)
+	}
 	return nil, errNoRunner
+}
+
+// CheckRunner returns an error if s should start scripts through a runner, but cannot reach it.
+func CheckRunner(s *Spawner) error {
+	if s.runner == nil {
+		return nil
+	}
+	conn, err := net.DialTimeout("unix", s.runner.path, runnerAway)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }
 
 func (r *runner) ask(o request) (*net.UnixConn, *json.Decoder, reply, error) {

@@ -24,9 +24,11 @@ type Spawner struct {
 	done   chan struct{}
 	Tid    int                  // the thread's ID
 	Policy *scriptpolicy.Policy // nil allows everything
-	masks  bool                 // the thread has its own umask
-	runner *runner              // nil: start scripts directly
-	drain  drain
+	// Sandboxed, if set, is called when scripts begin to run without the runner that they should have.
+	Sandboxed func(script string, cause error)
+	masks     bool    // the thread has its own umask
+	runner    *runner // nil: start scripts directly
+	drain     drain
 
 	mu     sync.Mutex
 	ending map[*Process]bool // sent SIGTERM, not yet SIGKILL
