@@ -53,6 +53,7 @@ func testAnsible(t *testing.T, version, next string, packages ...string) {
 	l.must("b1", "journalctl -u keepalived | grep 'keepalived.service: Deactivated successfully'")
 	l.must("a2", "rpm -q quorate")
 	l.play().expect(nil, nil)
+	l.play("--check", "--limit", "a1").expect(nil, nil, "a push changes all directors of a", "That includes a2,")
 
 	// The template overwrites a manual change.
 	for _, c := range l.clusters {

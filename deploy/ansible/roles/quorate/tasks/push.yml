@@ -38,6 +38,14 @@
         msg: "{{ _quorate_diff_result.results | items2dict('_quorate_director', 'stdout_lines') }}"
       when: _quorate_diff_result is not skipped
 
+    - name: Name the directors outside this run
+      ansible.builtin.debug:
+        msg: >-
+          WARNING: a push changes all directors of {{ quorate_cluster }} and can move VIPs. That includes
+          {{ _quorate_absent | join(', ') }}, although unreachable or excluded by --limit.
+          To change one director, use @NAME lines. To push nothing, add -e quorate_config=
+      when: _quorate_absent | length > 0
+
     - name: Run clusterctl push
       ansible.builtin.command:
         argv: >-
