@@ -156,7 +156,7 @@ func (i *instance) sweep(e *Elector) {
 	if i.m.State() == vrrp.Fault {
 		e.emit(event.RefreshHeard{Interface: i.cfg.Interface.V}) // see ownerHeard
 	}
-	if i.m.State() != vrrp.Backup || !i.owner().IsValid() || e.otherDaemon.name != "" {
+	if i.m.State() != vrrp.Backup || !i.owner().IsValid() {
 		return
 	}
 	i.removeStrays(e, "the owner is "+i.owner().String())
