@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -25,14 +26,15 @@ const defaultPayload = "keepalived check - keepalived ch"
 // sendDatagram returns a socket on which replies can be read for one connect_timeout.
 func sendDatagram(ctx context.Context, d *net.Dialer, c *config.Check,
 	payload []byte) (conn net.Conn, hangUp func(), err error) {
+	d.Timeout = 0 // connecting sends nothing
 	if conn, err = d.DialContext(ctx, "udp", c.Target().String()); err != nil {
 		return nil, nil, err
 	}
-	_ = conn.SetDeadline(time.Now().Add(c.ConnectTimeout.V))
 	if _, err := conn.Write(payload); err != nil {
 		_ = conn.Close()
 		return nil, nil, err
 	}
+	_ = conn.SetDeadline(time.Now().Add(c.ConnectTimeout.V))
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	return conn, func() {
 		stop()
@@ -60,6 +62,21 @@ func withICMPErrors(d *net.Dialer) *net.Dialer {
 	return d
 }
 
+// pendingError returns an ICMP error that arrived while this process was stalled until after its deadline.
+func pendingError(conn net.Conn) error {
+	raw, err := conn.(*net.UDPConn).SyscallConn()
+	if err != nil {
+		return err
+	}
+	no := 0
+	if err := raw.Control(func(fd uintptr) {
+		no, _ = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_ERROR)
+	}); err != nil || no == 0 {
+		return err
+	}
+	return unix.Errno(no)
+}
+
 // datagram sends one. Without require_reply a server is down only if it, or a router, says that
 // nobody is there: silence is good then, as to keepalived.
 func datagram(ctx context.Context, _ Host, c *config.Check) checker.Result {
@@ -80,6 +97,9 @@ func datagram(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	defer hangUp()
 	reply := make([]byte, 65536)
 	n, err := conn.Read(reply)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		err = cmp.Or(pendingError(conn), err)
+	}
 	wanted := c.UDP.Reply.Set
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded) && !wanted && ctx.Err() == nil:

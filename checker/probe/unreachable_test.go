@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"quorate/checker/probe"
 	"quorate/internal/testenv"
 )
 
@@ -256,4 +257,13 @@ func TestFaultsLikeKeepalived(t *testing.T) {
 	s.servers = slices.DeleteFunc(s.servers, func(o oddServer) bool { return strings.HasPrefix(o.name, "redis") })
 	testenv.Measure(t, timedMargin, func() error { return s.checkKeepalived(time.Minute) })
 	t.Logf("%d servers", len(s.servers))
+}
+
+// After a stall, the deadline has passed before the check looks at its socket. That is not silence.
+func TestUDPErrorBeforeDeadline(t *testing.T) {
+	c := check(t, closedPort, "UDP_CHECK {\n}")
+	c.ConnectTimeout.V = time.Nanosecond
+	if r := probe.Run(t.Context(), probe.Host{}, c); r.OK || r.Detail != "connection refused" {
+		t.Errorf("%+v", r)
+	}
 }
