@@ -1,18 +1,10 @@
 #!/bin/sh
-# keepalived's notify script: postgres-role.sh INSTANCE DB MASTER|BACKUP|FAULT PRIORITY
-owner=/run/postgres-owner # exists while this host owns the VIP
-ask() { runuser -u postgres -- psql -qAt -c "$1"; }
-case $3 in
-MASTER)
+# The notify script: postgres-role.sh INSTANCE DB MASTER|BACKUP|FAULT|STOP PRIORITY
+. /etc/keepalived/postgres-lib.sh
+if [ "$3" = MASTER ]; then
 	touch $owner
-	ask 'SELECT pg_promote() WHERE pg_is_in_recovery()'
-	;;
-*)
-	# Do nothing if this host did not own the VIP, for example at startup.
-	[ -e $owner ] || exit 0
+	/etc/keepalived/postgres-check.sh & # promotes a standby now, instead of at the next check
+elif [ -e $owner ]; then
 	rm $owner
-	# Another host now accepts writes, so stop PostgreSQL. Make it a standby before you start it again.
-	data=$(ask 'SHOW data_directory') || exit 0 # PostgreSQL is not running
-	kill -INT "$(head -n 1 "$data/postmaster.pid")"
-	;;
-esac
+	give_way
+fi
