@@ -33,6 +33,7 @@
 // What sync costs in instructions, beside the kernel's own daemons, and its memory at 100,000 connections a second:
 //
 //	scripts/qemu-test 6.1 ./bench BenchmarkSyncCost
+//	scripts/qemu-test 6.1 ./bench BenchmarkPacketCost
 //	go test ./bench -run '^$' -bench SyncScale -benchtime 1x
 //
 // Connection sync with 2, 4 and 8 directors that are all active:

@@ -44,7 +44,7 @@ func BenchmarkSyncCost(b *testing.B) {
 	}
 	const unit = "instructions"
 	rows := []row{
-		{what: "one forwarded packet", unit: unit, most: 1.08},
+		packetRow,
 		{what: "syncing one connection, owner", unit: unit, most: 10},
 		{what: "syncing one connection, backup", unit: unit, most: 4},
 		{what: "one DNS query, owner", unit: unit},
@@ -67,6 +67,27 @@ func BenchmarkSyncCost(b *testing.B) {
 	measure(0, newBalancing(m.pair))
 	measure(1, newMulticast(b, costFile))
 	judge(b, rows)
+}
+
+var packetRow = row{what: "one forwarded packet", unit: "instructions", most: 1.08}
+
+// BenchmarkPacketCost measures only the first row of BenchmarkSyncCost, which takes much less time.
+func BenchmarkPacketCost(b *testing.B) {
+	if os.Getenv("QUORATE_TEST_QEMU") == "" {
+		b.Skip("run it with scripts/qemu-test")
+	}
+	r := packetRow
+	measure := func(who int, f *balancing) {
+		time.Sleep(10 * time.Second) // the rules that follow a takeover have been removed
+		r.got[who] = []float64{f.perPacket()}
+		fmt.Printf("%s: %.0f instructions\n", f.name, r.got[who][0])
+		_ = f.lab.Close()
+	}
+	m := newMembers(b, 2)
+	m.push(costFile)
+	measure(0, newBalancing(m.pair))
+	measure(1, newMulticast(b, costFile))
+	judge(b, []row{r})
 }
 
 // spending is the CPU time of the owner and the backup in a period.
