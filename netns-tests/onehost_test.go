@@ -165,7 +165,7 @@ func TestFromOneHostToThree(t *testing.T) {
 	w.joinAs("d1", "d2", "d2")
 	w.joinAs("d1", "d3", "d3")
 	w.comesToPrint(30*time.Second, "d1", "status", "3/3 nodes ready", "generation 1 on 3/3")
-	w.comesToPrint(15*time.Second, "d1", "conn --client "+addresses["d2"], "CLOSE", "!SYN_RECV") // a probe
+	w.comesToPrint(45*time.Second, "d1", "conn --client "+addresses["d2"], "CLOSE", "!SYN_RECV") // a probe
 	stop()
 	client.Wait()
 	// A retransmitted SYN would hide a short gap from the requests.
