@@ -85,8 +85,20 @@ func Unmask(shown, from Files) Files { return redact.Unmask(shown, from) }
 // Secrets returns the words that MaskSecrets hides.
 func Secrets(files Files) []string { return redact.Secrets(files) }
 
-// Format returns a file in the standard layout, without changing its meaning.
-func Format(text string) string { return format.Layout(text) }
+// Format returns a file in the standard layout, without changing its meaning. A file that FormatFile
+// refuses is returned unchanged.
+func Format(text string) string {
+	if laid, over := FormatFile("", text); over == nil {
+		return laid
+	}
+	return text
+}
+
+// FormatFile is Format for the file called name. It refuses a file that exceeds a limit of Parse, and then
+// returns only the errors that say so. Other errors do not matter.
+func FormatFile(name, text string) (string, Diagnostics) {
+	return format.Layout(name, text, theSchema())
+}
 
 // Inline returns the main file with its includes in place. ok is false if an include depends on a
 // director or a variable.

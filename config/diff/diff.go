@@ -106,8 +106,9 @@ func match[T any](from, to []*T, name func(*T) string, f func(name string, from,
 
 type differ struct {
 	list   []Change
-	owner  map[netip.Addr]string // of each virtual IP afterwards
-	active []netip.Addr          // the active-active VIPs afterwards
+	owner  map[netip.Addr]string     // of each virtual IP afterwards
+	active []netip.Addr              // the active-active VIPs afterwards
+	names  map[reflect.Type][]string // see fieldNames
 }
 
 // gone says what becomes of an address that an instance loses.
@@ -143,9 +144,8 @@ func one[T any](d *differ, kind, added, removed, changed string) func(string, *T
 func (d *differ) fields(kind, object string, from, to reflect.Value, effect func(field string) string,
 	skip ...string) {
 	t := from.Type()
-	for i := range t.NumField() {
-		name := t.Field(i).Name
-		if !t.Field(i).IsExported() || name == "Pos" || name == "Name" || slices.Contains(skip, name) {
+	for i, name := range d.fieldNames(t) {
+		if name == "" || slices.Contains(skip, name) || identical(from.Field(i), to.Field(i)) {
 			continue
 		}
 		a, b := show(from.Field(i)), show(to.Field(i))
@@ -371,6 +371,8 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 
 func (d *differ) service(name string, from, to *config.VirtualServer) {
 	switch {
+	case from == to: // see config.Memo
+		return
 	case from == nil:
 		d.add(Change{Op: "add", Kind: "service", Object: name,
 			To: fmt.Sprintf("%d real servers", len(to.RealServers))})
@@ -379,7 +381,7 @@ func (d *differ) service(name string, from, to *config.VirtualServer) {
 		d.add(Change{Op: "remove", Kind: "service", Object: name, Effect: "its connections break"})
 		return
 	}
-	d.fields("service", name, reflect.ValueOf(*from), reflect.ValueOf(*to), func(field string) string {
+	d.fields("service", name, reflect.ValueOf(from).Elem(), reflect.ValueOf(to).Elem(), func(field string) string {
 		switch field {
 		case "LBKind", "Tunnel":
 			return "new connections use the new forwarding method; the real servers must be set up for it"
@@ -402,7 +404,7 @@ func (d *differ) server(name string, from, to *config.RealServer) {
 		d.add(Change{Op: "remove", Kind: "server", Object: name, Effect: "its connections break"})
 		return
 	}
-	d.fields("server", name, reflect.ValueOf(*from), reflect.ValueOf(*to), func(field string) string {
+	d.fields("server", name, reflect.ValueOf(from).Elem(), reflect.ValueOf(to).Elem(), func(field string) string {
 		if field == "Weight" {
 			if to.Weight.V == 0 {
 				return "it gets no new connections"
@@ -419,8 +421,8 @@ func (d *differ) server(name string, from, to *config.RealServer) {
 		case i >= len(to.Checks):
 			d.add(Change{Op: "remove", Kind: "check", Object: name + ", " + from.Checks[i].Kind})
 		default:
-			d.fields("check", name+", "+to.Checks[i].Kind, reflect.ValueOf(*from.Checks[i]),
-				reflect.ValueOf(*to.Checks[i]), func(string) string { return "the check restarts" })
+			d.fields("check", name+", "+to.Checks[i].Kind, reflect.ValueOf(from.Checks[i]).Elem(),
+				reflect.ValueOf(to.Checks[i]).Elem(), func(string) string { return "the check restarts" })
 		}
 	}
 }
@@ -444,15 +446,15 @@ func settings(from, to *config.Config) (out []Change) {
 		return l
 	}
 	a, b := lines(from.Settings), lines(to.Settings)
-	for _, x := range a {
-		if !slices.Contains(b, x) {
-			out = append(out, Change{Op: "remove", Kind: "setting", Object: x})
+	missing := func(op string, list, from []string) {
+		from = slices.Sorted(slices.Values(from))
+		for _, x := range list {
+			if _, found := slices.BinarySearch(from, x); !found {
+				out = append(out, Change{Op: op, Kind: "setting", Object: x})
+			}
 		}
 	}
-	for _, x := range b {
-		if !slices.Contains(a, x) {
-			out = append(out, Change{Op: "add", Kind: "setting", Object: x})
-		}
-	}
+	missing("remove", a, b)
+	missing("add", b, a)
 	return out
 }

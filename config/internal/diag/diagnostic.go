@@ -74,6 +74,36 @@ type Diagnostics []Diagnostic
 // HasErrors reports whether the file must be refused.
 func (ds Diagnostics) HasErrors() bool { return ds.Count(Error) > 0 }
 
+// Codes of limits that several packages refer to.
+const (
+	CodeTooLarge      = "too-large"
+	CodeTooManyErrors = "too-many-errors"
+)
+
+// Exceeded returns the errors which say that the input exceeds a limit. Only a part of it was read
+// then, so a command that tolerates other errors must refuse it.
+func (ds Diagnostics) Exceeded() Diagnostics {
+	out := ds.Oversized()
+	if i := slices.IndexFunc(ds, func(d Diagnostic) bool { return d.Code == CodeTooManyErrors }); i >= 0 {
+		out = append(out, ds[i])
+	}
+	return out
+}
+
+// Oversized is Exceeded without the limit on errors, for input that need not be valid: a fragment, or a
+// file with lines that keepalived skips.
+func (ds Diagnostics) Oversized() (out Diagnostics) {
+	for _, d := range ds {
+		switch d.Code {
+		case CodeTooLarge, "too-many-files", "include-depth", "too-deep", "line-too-long", "expansion-too-large":
+			if d.Severity == Error {
+				out = append(out, d)
+			}
+		}
+	}
+	return out
+}
+
 const unlistedSuffix = " more findings of this kind are not listed"
 
 // unlisted returns the number of findings that d summarizes, or 0 for an ordinary finding. It is read
@@ -165,7 +195,7 @@ var advice = []string{
 	"first-address", "bgp-connections", "bgp-untracked",
 	"include-no-match", "interface-without-address", "mixed-families", "no-check", "no-check-source",
 	"no-effect", "no-effect-yet", "nopreempt-weight", "own-address", "quorum-without-sorry",
-	"readable-secret",
+	"readable-secret", "same-destination",
 	"server-is-service", "server-is-vip", "short-advert-int", "short-check-timer", "surplus-words", "unsafe-argument",
 	"weight-too-large", "weight-too-small",
 	"mixed-line-ends", CodeComment, CodeEmpty, CodeInvisible, CodeLookalike, CodeNotUTF8, CodeQuotes, CodeSemicolon,

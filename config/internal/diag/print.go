@@ -44,7 +44,7 @@ func (ds Diagnostics) Text(src source.Source) string {
 // excerpts holds the lines of a file, and their secrets, as far as they were needed.
 type excerpts struct {
 	rest    string
-	m       redact.Masker
+	m       redact.Scanner
 	lines   []string
 	secrets map[int][]redact.Span // by line, from 0
 }
@@ -54,7 +54,7 @@ func newExcerpts(src source.Source, name string) *excerpts {
 	if err != nil || len(text) > source.MaxBytes {
 		return &excerpts{}
 	}
-	return &excerpts{rest: text, m: redact.ForFile(text), secrets: map[int][]redact.Span{}}
+	return &excerpts{rest: text, m: redact.NewScanner(redact.ForFile(text)), secrets: map[int][]redact.Span{}}
 }
 
 func (f *excerpts) readTo(line int) {

@@ -49,6 +49,12 @@ type foreignComment struct {
 // Full reports whether the sink accepts no more diagnostics.
 func (s *Sink) Full() bool { return s.errors > MaxErrors }
 
+// Stopf reports that the input exceeds a limit, and makes the sink full, which ends the parse.
+func (s *Sink) Stopf(p Pos, hint, format string, args ...any) {
+	s.Errorf(p, CodeTooLarge, "", hint, format, args...)
+	s.errors = MaxErrors + 1
+}
+
 // ExplainComment rewords later errors at a position: mark, such as //, does not start a comment.
 func (s *Sink) ExplainComment(at Pos, mark, hint string) { s.comment = foreignComment{at, mark, hint} }
 
@@ -131,7 +137,7 @@ func (s *Sink) Add(d Diagnostic) {
 		return
 	}
 	if s.errors++; s.Full() {
-		s.List = append(s.List, Diagnostic{Severity: Error, Code: "too-many-errors", Pos: d.Pos,
+		s.List = append(s.List, Diagnostic{Severity: Error, Code: CodeTooManyErrors, Pos: d.Pos,
 			Message: fmt.Sprintf("more than %d errors; the rest of the file is not checked", MaxErrors),
 			Hint:    "is this a keepalived.conf? fix the first errors and check it again"})
 		return

@@ -4,7 +4,9 @@ import (
 	"path"
 	"strings"
 
+	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
+	"quorate/config/internal/schema"
 	"quorate/config/internal/source"
 	"quorate/config/internal/syntax"
 	"quorate/internal/textfile"
@@ -14,8 +16,17 @@ import (
 // their line, and the trailing comments of a block in one column. It keeps comments and directives,
 // and never changes the meaning. Lines with an unclosed quote and the lines of a multi-line variable
 // are left alone. The result is UTF-8 with LF line ends.
-func Layout(text string) string {
+//
+// The file need not be valid. If it exceeds a limit of the parser, or the result would, Layout returns
+// only the errors that say so.
+func Layout(name, text string, keywords *schema.Schema) (string, diag.Diagnostics) {
 	text, _ = textfile.Decode(text)
+	sink := &diag.Sink{}
+	syntax.Parse(syntax.Input{Main: name, Source: source.Files{name: text}, Schema: keywords, Sink: sink},
+		syntax.Options{}, func(*syntax.Stmt) {})
+	if over := sink.List.Oversized(); over != nil {
+		return "", over
+	}
 	f := &formatter{}
 	body := false // inside a multi-line variable
 	for raw := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
@@ -33,7 +44,13 @@ func Layout(text string) string {
 		}
 		f.physical(trimmed)
 	}
-	return f.String()
+	if laid, ok := f.join(); ok {
+		return laid, nil
+	}
+	sink = &diag.Sink{}
+	sink.Stopf(diag.At(name, 0, 0), "check that this is the right file, and that its braces match",
+		"the formatted file would be larger than the limit of %d MiB", source.MaxBytes>>20)
+	return "", sink.List
 }
 
 type formatted struct {
@@ -195,8 +212,9 @@ func squeeze(s string) string {
 // commentColumn is the minimum column of trailing comments.
 const commentColumn = 36
 
-// String joins the lines, and aligns the trailing comments of each top-level block.
-func (f *formatter) String() string {
+// join joins the lines, and aligns the trailing comments of each top-level block. ok is false if the
+// result is too large for a configuration.
+func (f *formatter) join() (text string, ok bool) {
 	for n := len(f.out); n > 0 && f.out[n-1] == (formatted{}); n-- {
 		f.out = f.out[:n-1]
 	}
@@ -224,11 +242,13 @@ func (f *formatter) String() string {
 				}
 				b.WriteString(l.comment)
 			}
-			b.WriteByte('\n')
+			if b.WriteByte('\n'); b.Len() > source.MaxBytes {
+				return "", false
+			}
 		}
 		start = end
 	}
-	return b.String()
+	return b.String(), true
 }
 
 // Inline returns the main file with its includes in place. ok is false if an include depends on a

@@ -68,12 +68,19 @@ func newStatement(s *syntax.Stmt, secrets bool, m *redact.Masker) Statement {
 	return d
 }
 
+// maxObjects limits the memory of FromJSON, in which an object of two bytes takes over a hundred. Real
+// statements reach source.MaxBytes first.
+const maxObjects = 2_000_000
+
 // FromJSON converts a JSON array of statements, or an object with such an array in "statements", to
 // the text of a keepalived.conf. It rejects unknown members, and values that would not be parsed back
 // as the same statements.
 func FromJSON(data []byte, keywords *schema.Schema) (string, error) {
 	if len(data) > source.MaxBytes {
 		return "", fmt.Errorf("the JSON input is too large: the limit is %d MiB", source.MaxBytes>>20)
+	}
+	if bytes.Count(data, []byte("{")) > maxObjects {
+		return "", fmt.Errorf("the JSON input is too large: the limit is %d objects", maxObjects)
 	}
 	var list []Statement
 	if bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{")) {
@@ -201,38 +208,57 @@ type PrintOptions struct {
 // Print returns a configuration after conditions, variables, repetitions and includes, with one
 // statement per line. The text parses to the same tree, unless secrets are masked.
 func Print(in syntax.Input, po PrintOptions) (string, diag.Diagnostics) {
-	var b strings.Builder
-	var m redact.Masker
+	p := printer{PrintOptions: po}
 	syntax.Parse(in, syntax.Options{}, func(st *syntax.Stmt) {
-		if b.Len() > 0 && st.IsBlock {
-			b.WriteByte('\n')
+		if p.out.Len() > 0 && st.IsBlock {
+			p.out.WriteByte('\n')
 		}
-		printStmt(&b, st, 0, po, &m)
+		if p.statement(st, 0); p.out.Len() > maxPrinted {
+			in.Sink.Stopf(st.Pos, "check that this is the right file",
+				"the expanded configuration is larger than the limit of %d MiB", maxPrinted>>20)
+		}
 	})
-	return b.String(), in.Sink.Close()
+	return p.out.String(), in.Sink.Close()
 }
 
-func printStmt(b *strings.Builder, s *syntax.Stmt, depth int, po PrintOptions, m *redact.Masker) {
-	b.WriteString(strings.Repeat("    ", depth))
-	text := s.Text()
-	if s.IsBlock {
-		text += " {"
+// maxPrinted limits the result of Print, which indentation and origins make larger than the input.
+const maxPrinted = 8 * source.MaxBytes
+
+type printer struct {
+	PrintOptions
+	out    strings.Builder
+	line   []byte
+	masker redact.Scanner
+}
+
+func (p *printer) statement(s *syntax.Stmt, depth int) {
+	if p.line = s.AppendText(p.line[:0]); s.IsBlock {
+		p.line = append(p.line, " {"...)
 	}
-	if !po.ShowSecrets {
-		text = redact.Hide(text, m.Line(text))
+	if p.write(depth); p.Origin {
+		p.out.WriteString("    # " + diag.Pos{File: s.Pos.File, Line: s.Pos.Line}.String())
 	}
-	b.WriteString(text)
-	if po.Origin {
-		b.WriteString("    # " + diag.Pos{File: s.Pos.File, Line: s.Pos.Line}.String())
-	}
-	b.WriteByte('\n')
+	p.out.WriteByte('\n')
 	if !s.IsBlock {
 		return
 	}
 	for _, c := range s.Children {
-		printStmt(b, c, depth+1, po, m)
+		p.statement(c, depth+1)
 	}
-	m.Line("}")
-	b.WriteString(strings.Repeat("    ", depth))
-	b.WriteString("}\n")
+	p.line = append(p.line[:0], '}')
+	p.write(depth)
+	p.out.WriteByte('\n')
+}
+
+// write writes the current line, without its end.
+func (p *printer) write(depth int) {
+	p.out.Grow(4*depth + len(p.line) + 1) // doubles the buffer, where Write would add a quarter
+	for range depth {
+		p.out.WriteString("    ")
+	}
+	if p.ShowSecrets {
+		p.out.Write(p.line)
+	} else {
+		p.masker.Write(&p.out, p.line)
+	}
 }

@@ -2,7 +2,7 @@
 // directors into one file that means what they ran.
 //
 // keepalived skips what it does not understand, so a file that quorate rejects may have run for years.
-// process.go nests blocks as keepalived 2.2.7 does. ignored.go and partial.go find the lines that it
-// ignores or only partly uses. merge.go combines the directors, and layout.go writes the result with
-// the original comments and layout.
+// scan.go reads a file, and process.go nests its blocks as keepalived 2.2.7 does. ignored.go and partial.go
+// find the lines that it ignores or only partly uses. merge.go combines the directors, and layout.go
+// writes the result with the original comments and layout.
 package importer

@@ -21,12 +21,13 @@ func writeNodes(b *strings.Builder, list []*node, lines []*node) []*node {
 		if t.ignored != "" {
 			continue
 		}
+		b.Grow(len(t.text) + len(" {\n}\n")) // doubles the buffer, where WriteString would add a quarter
 		b.WriteString(t.text)
-		lines = append(lines, t)
+		lines = push(lines, t)
 		if t.block {
 			b.WriteString(" {\n")
 			lines = writeNodes(b, t.children, lines)
-			lines = append(lines, t)
+			lines = push(lines, t)
 			b.WriteByte('}')
 		}
 		b.WriteByte('\n')

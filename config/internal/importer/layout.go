@@ -17,6 +17,7 @@ import (
 // physicalLine is a line of an original file.
 type physicalLine struct {
 	text     string
+	comment  int // offset of the comment, or the length of text
 	pos      diag.Pos
 	first    int      // sequence number of its first statement or brace; see process.seq
 	count    int      // how many it has
@@ -26,16 +27,20 @@ type physicalLine struct {
 }
 
 func (l *physicalLine) indent() string {
-	return l.text[:len(l.text)-len(strings.TrimLeft(l.text, lex.Blanks))]
+	n := 0
+	for n < len(l.text) && lex.IsBlank(l.text[n]) {
+		n++
+	}
+	return l.text[:n]
 }
 
 func (l *physicalLine) code() string {
-	return strings.Trim(l.text[:lex.CommentStart(l.text)], lex.Blanks)
+	return strings.Trim(l.text[:l.comment], lex.Blanks)
 }
 
 // tail returns the comment at the end of the line, with the white space before it.
 func (l *physicalLine) tail() string {
-	i := lex.CommentStart(l.text)
+	i := l.comment
 	if i == len(l.text) {
 		return ""
 	}
@@ -47,14 +52,26 @@ type original struct {
 	lines []*physicalLine
 	bySeq []*physicalLine // index 0 is unused
 	below []string        // the comments after the last statement
+	slab  slab[physicalLine]
 }
 
 var expands = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[{}])\s*(@|~|include)|\$`) })
 
+// mayExpand is a quick test that is true wherever expands matches.
+func mayExpand(code string) bool {
+	for i := range len(code) {
+		if c := code[i]; c == '@' || c == '~' || c == '$' {
+			return true
+		}
+	}
+	return strings.Contains(code, "include")
+}
+
 func (o *original) addLine(l syntax.Line) {
-	p := &physicalLine{text: l.Text, pos: l.Pos}
-	p.literal = !expands().MatchString(p.code())
-	o.lines = append(o.lines, p)
+	p := o.slab.next()
+	p.text, p.pos, p.comment = l.Text, l.Pos, lex.CommentStart(l.Text)
+	p.literal = !mayExpand(l.Text[:p.comment]) || !expands().MatchString(p.code())
+	o.lines = push(o.lines, p)
 }
 
 // addToken attributes the next statement or brace to the line that was read last.
@@ -67,28 +84,28 @@ func (o *original) addToken(at diag.Pos) {
 		l.first = len(o.bySeq)
 	}
 	l.literal = l.literal && at.File == l.pos.File && at.Line == l.pos.Line
-	o.bySeq = append(o.bySeq, l)
+	o.bySeq = push(o.bySeq, l)
 }
 
 // attachComments moves the comments of lines that have nothing in the result to the next line that
-// has. kept holds the lines that are in the result for any director.
+// has. kept holds the lines with comments that are in the result for any director.
 func (o *original) attachComments(kept map[string]bool) {
 	var pending []string
 	for _, l := range o.lines {
-		code := l.code()
-		include := syntax.IsInclude(lex.FirstWord(lex.SkipConditions(code)))
-		switch {
-		case l.lastUsed > 0:
+		if l.lastUsed > 0 {
 			l.above, pending = pending, nil
-			if code == "" && l.tail() != "" { // a repetition continued after the end of an include
-				l.above, l.text = append(l.above, l.text), ""
+			if l.tail() != "" && l.code() == "" { // a repetition continued after the end of an include
+				l.above, l.text, l.comment = append(l.above, l.text), "", 0
 			}
+			continue
+		}
+		switch code := l.code(); {
 		case code == "":
 			pending = append(pending, l.text)
-		case include:
+		case syntax.IsInclude(lex.FirstWord(lex.SkipConditions(code))):
 			pending = append(pending, l.indent()+"# "+strings.TrimLeft(l.text, lex.Blanks))
 		case l.tail() != "" && !kept[l.text]:
-			pending = append(pending, l.indent()+l.text[lex.CommentStart(l.text):])
+			pending = append(pending, l.indent()+l.text[l.comment:])
 		}
 	}
 	o.below = pending
@@ -129,7 +146,9 @@ func writeTokens(name string, tokens []*token, originals []*original) (string, [
 	for _, t := range tokens {
 		for _, o := range t.from {
 			l := o.line()
-			l.lastUsed, kept[l.text] = max(l.lastUsed, o.seq), true
+			if l.lastUsed = max(l.lastUsed, o.seq); l.tail() != "" {
+				kept[l.text] = true
+			}
 		}
 	}
 	var below [][]string
@@ -179,7 +198,9 @@ func (w *lineWriter) next(tokens []*token) int {
 	for _, k := range tokens[:n] {
 		for _, o := range k.from {
 			l := o.line()
-			above, l.above = append(above, l.above), nil
+			if l.above != nil {
+				above, l.above = append(above, l.above), nil
+			}
 			if o.seq == l.lastUsed && l.tail() != "" {
 				tails, l.lastUsed = append(tails, l.tail()), 0
 			}
@@ -199,7 +220,7 @@ func (w *lineWriter) next(tokens []*token) int {
 	}
 	w.comments(above)
 	for _, prefix := range t.prefixes {
-		w.write(indent + prefix + text + tail)
+		w.write(indent, prefix, text, tail)
 	}
 	for _, k := range tokens[:n] {
 		for _, d := range k.findings {
@@ -234,6 +255,9 @@ func (w *lineWriter) indent(t *token) string {
 // comments writes the comments that several directors have in one place: all of the first list, and
 // from the others what is not there yet.
 func (w *lineWriter) comments(lists [][]string) {
+	if len(lists) == 0 {
+		return
+	}
 	written := map[string]bool{}
 	for _, list := range lists {
 		list = slices.DeleteFunc(list, func(c string) bool { return written[strings.Trim(c, lex.Blanks)] })
@@ -244,8 +268,11 @@ func (w *lineWriter) comments(lists [][]string) {
 	}
 }
 
-func (w *lineWriter) write(line string) {
-	w.b.WriteString(line)
+func (w *lineWriter) write(parts ...string) {
+	for _, part := range parts {
+		w.b.Grow(len(part) + 1) // doubles the buffer, where WriteString would add a quarter
+		w.b.WriteString(part)
+	}
 	w.b.WriteByte('\n')
 	w.lines++
 }

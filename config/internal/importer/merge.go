@@ -44,34 +44,31 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 	nodes = slices.Clone(nodes)
 	slices.Sort(nodes)
 	s := &diag.Sink{}
-	m := &merger{nodes: nodes, Sink: s, name: name, originals: map[string]*original{}}
-	trees := make(map[string][]*node, len(nodes))
+	m := &merger{nodes: nodes, Sink: s, name: name, originals: make([]*original, len(nodes))}
+	var files []version               // each director's file, as a block
 	ids := map[string][]syntax.Word{} // config IDs in each director's conditions
 	known := slices.Clone(nodes)
-	var originals []*original
-	for _, n := range nodes {
-		in := im.readAsKeepalived(mains[n], src(n), n)
-		id := configID(n, mains[n], in.ids)
-		if damage := paste.Damage(im.Lint(mains[n], src(n), id)); len(damage) > 0 {
-			for _, d := range damage {
+	for i, n := range nodes {
+		in, id, refused := im.read(mains[n], src(n), n)
+		if len(refused) > 0 {
+			for _, d := range refused {
 				d.Nodes = []string{n}
 				s.Add(d)
 			}
 			continue
 		}
 		if id != n {
-			in = im.readAsKeepalived(mains[n], src(n), id)
 			known = append(known, id)
 			s.Infof(diag.At(name, 0, 0), "unknown-config-id", "@"+id, "", "%s reads the @%s lines of %s", n, id, mains[n])
 		}
-		ids[n], m.originals[n] = in.ids, in.original
-		originals = append(originals, in.original)
+		ids[n], m.originals[i] = in.ids, in.original
 		for _, d := range in.notes {
 			d.Hint = "check the imported settings: keepalived may have read this file differently"
 			s.Add(d)
 		}
 		all, found := in.trees, in.errors
-		if !slices.ContainsFunc(found, func(d diag.Diagnostic) bool { return d.Code != "undefined-variable" }) {
+		if !in.plain &&
+			!slices.ContainsFunc(found, func(d diag.Diagnostic) bool { return d.Code != "undefined-variable" }) {
 			var fatal diag.Diagnostics
 			if all, fatal = im.markIgnored(all, n); len(fatal) == 0 {
 				found = nil
@@ -83,15 +80,15 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 			d.Nodes = []string{n}
 			s.Add(d)
 		}
-		trees[n] = all
+		files = append(files, version{i, &node{children: all}})
 	}
 	if s.List.HasErrors() {
 		s.List.Sort()
 		return "", s.List
 	}
 	m.reportUnknownIDs(mains, ids, known)
-	m.level(trees, nodes, 0)
-	text, findings := writeTokens(name, m.tokens, originals)
+	m.level(files, 0)
+	text, findings := writeTokens(name, m.tokens, m.originals)
 	for _, d := range findings {
 		s.Add(d)
 	}
@@ -114,6 +111,30 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 	return text, ds
 }
 
+// read reads the file of a director, under the config ID that it has used so far. It refuses a file that
+// exceeds a limit or was damaged by copying.
+func (im Importer) read(main string, src source.Source, director string) (in imported, id string,
+	refused diag.Diagnostics) {
+	var found diag.Diagnostics
+	as := func(id string) diag.Diagnostics {
+		found = im.Lint(main, src, id)
+		if over := found.Oversized(); over != nil {
+			return over
+		}
+		in = im.readAsKeepalived(main, src, id)
+		return in.errors.Oversized()
+	}
+	refused = as(director)
+	if id = configID(director, main, in.ids); refused == nil && id != director {
+		refused = as(id)
+	}
+	in.plain = in.plain && len(in.errors) == 0 && !slices.ContainsFunc(found, keepalivedIgnores)
+	if refused == nil {
+		refused = paste.Damage(found)
+	}
+	return in, id, refused
+}
+
 // referToLeftOut changes the hint for a missing keyword if the block has that keyword in a line that was
 // commented out. The remedy is then to repair that line, not to add the default.
 func referToLeftOut(ds, findings diag.Diagnostics, text string) {
@@ -122,6 +143,9 @@ func referToLeftOut(ds, findings diag.Diagnostics, text string) {
 		if f.Code == LeftOut {
 			leftOut[int(f.Line)] = f
 		}
+	}
+	if len(leftOut) == 0 {
+		return
 	}
 	synonyms := map[string]string{"lvs_sched": "lb_algo", "lvs_method": "lb_kind"}
 	lines := strings.Split(text, "\n")
@@ -188,8 +212,10 @@ type merger struct {
 	nodes []string
 	name  string
 
-	originals map[string]*original
-	tokens    []*token
+	originals  []*original // parallel to nodes
+	tokens     []*token
+	tokenSlab  slab[token]
+	originSlab slab[origin]
 	// the last token that was commented out, and the reason
 	ignored *token
 	why     string
@@ -206,18 +232,52 @@ var perNode = []string{"router_id", "lvs_id", "priority", "state", "interface", 
 // devWord names the interface in a line of a list.
 var devWord = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(` dev \S+`) })
 
-// level merges the statements of one block. here lists the directors that have the block.
-func (m *merger) level(trees map[string][]*node, here []string, depth int) {
+// version is a statement as one director has it. Lists of them are in the order of merger.nodes.
+type version struct {
+	director int // index in merger.nodes
+	*node
+}
+
+func (m *merger) names(list []version) (names []string) {
+	for _, v := range list {
+		names = append(names, m.nodes[v.director])
+	}
+	return names
+}
+
+// level merges the statements in the directors' versions of one block.
+func (m *merger) level(blocks []version, depth int) {
+	sameKeys := func(a, b *node) bool { return a.key == b.key && a.list == b.list }
+	if slices.ContainsFunc(blocks[1:], func(b version) bool {
+		return !slices.EqualFunc(b.children, blocks[0].children, sameKeys)
+	}) {
+		for _, at := range align(blocks) {
+			m.slot(at, len(blocks), depth)
+		}
+		return
+	}
+	at := make([]version, 0, 4) // nearly all blocks need no alignment
+	for i := range blocks[0].children {
+		at = at[:0]
+		for _, b := range blocks {
+			at = append(at, version{b.director, b.children[i]})
+		}
+		m.slot(at, len(blocks), depth)
+	}
+}
+
+// align returns the settings of a block in order, each with the directors' versions of it.
+func align(blocks []version) (settings [][]version) {
 	type slot struct {
-		at   map[string]*node
+		at   []version
 		next *slot
 	}
 	var head slot
 	index := map[string]*slot{}
-	for _, n := range here {
+	for _, b := range blocks {
 		seen := map[string]int{}
 		after := &head
-		for _, t := range trees[n] {
+		for _, t := range b.children {
 			// Repeated keywords are matched in order.
 			key := t.key
 			if t.list { // the same route or address on another interface
@@ -229,82 +289,82 @@ func (m *merger) level(trees map[string][]*node, here []string, depth int) {
 			}
 			sl := index[key]
 			if sl == nil {
-				sl = &slot{at: map[string]*node{}, next: after.next}
+				sl = &slot{next: after.next}
 				after.next, index[key] = sl, sl
 			}
-			sl.at[n], after = t, sl
+			sl.at, after = append(sl.at, version{b.director, t}), sl
 		}
 	}
 	for sl := head.next; sl != nil; sl = sl.next {
-		m.slot(sl.at, here, depth)
+		settings = append(settings, sl.at)
 	}
+	return settings
 }
 
-// slot merges the directors' versions of one setting.
-func (m *merger) slot(at map[string]*node, here []string, depth int) {
-	var have []string
-	for _, n := range here {
-		if at[n] != nil {
-			have = append(have, n)
-		}
-	}
-	first := at[have[0]]
+// slot merges the directors' versions of one setting. here is the number of directors that have the
+// enclosing block.
+func (m *merger) slot(have []version, here, depth int) {
+	first := have[0].node
 	if first.ignored != "" {
-		m.leftOut(at, have, depth)
+		m.leftOut(have, depth)
 		return
 	}
 	if first.block {
-		m.statement(at, have, depth)
-		if len(have) < len(m.nodes) && len(have) < len(here) {
+		m.statement(have, depth)
+		if len(have) < here {
 			m.reportDifference(first, have, "exists on %s only")
 		}
-		m.add(&token{text: "{", depth: depth, prefixes: m.prefixes(have), opens: true,
-			from: m.origins(at, have, func(t *node) int { return t.open })})
-		below := map[string][]*node{}
-		for _, n := range have {
-			below[n] = at[n].children
-		}
-		m.level(below, have, depth+1)
-		m.add(&token{text: "}", depth: depth, prefixes: m.prefixes(have),
-			from: m.origins(at, have, func(t *node) int { return t.end })})
+		m.add(token{text: "{", depth: depth, prefixes: m.prefixes(have), opens: true, from: m.origins(have, ofOpen)})
+		m.level(have, depth+1)
+		m.add(token{text: "}", depth: depth, prefixes: m.prefixes(have), from: m.origins(have, ofEnd)})
 		return
 	}
-	groups := map[string][]string{}
-	var order []string
-	for _, n := range have {
-		t := at[n].canonical
-		if groups[t] == nil {
-			order = append(order, t)
-		}
-		groups[t] = append(groups[t], n)
-	}
-	for _, t := range order {
-		m.statement(at, groups[t], depth)
-		if first.kw == "unicast_src_ip" && len(groups[t]) > 1 {
-			m.reportSharedSource(groups[t])
+	variants := 0
+	for rest := have; len(rest) > 0; variants++ {
+		var same []version
+		same, rest = cutEquivalent(rest)
+		m.statement(same, depth)
+		if first.kw == "unicast_src_ip" && len(same) > 1 {
+			m.reportSharedSource(m.names(same))
 		}
 	}
-	onlyDev := first.list && len(have) == len(here)
-	if (len(order) > 1 || len(have) < len(here)) && !onlyDev && !slices.Contains(perNode, first.kw) &&
+	onlyDev := first.list && len(have) == here
+	if (variants > 1 || len(have) < here) && !onlyDev && !slices.Contains(perNode, first.kw) &&
 		!strings.HasSuffix(first.path, "unicast_peer") {
 		what := "differs between the directors"
-		if len(order) == 1 {
+		if variants == 1 {
 			what = "exists on %s only"
 		}
 		m.reportDifference(first, have, what)
 	}
 }
 
+// cutEquivalent separates the versions that are equivalent to the first one from the others.
+func cutEquivalent(list []version) (same, others []version) {
+	differs := func(v version) bool { return v.canonical != list[0].canonical }
+	if !slices.ContainsFunc(list, differs) {
+		return list, nil
+	}
+	for _, v := range list {
+		if differs(v) {
+			others = append(others, v)
+		} else {
+			same = append(same, v)
+		}
+	}
+	return same, others
+}
+
 // leftOut writes an ignored statement as a comment, with the reason.
-func (m *merger) leftOut(at map[string]*node, have []string, depth int) {
-	t, who := at[have[0]], ""
+func (m *merger) leftOut(have []version, depth int) {
+	t, who := have[0].node, ""
 	if len(have) < len(m.nodes) {
-		who = strings.Join(have, ", ") + ": "
+		who = strings.Join(m.names(have), ", ") + ": "
 	}
 	continues := len(m.tokens) > 0 && m.tokens[len(m.tokens)-1] == m.ignored && t.note == "" &&
 		(who+t.ignored == m.why || t.brace())
 	first := len(m.tokens)
-	m.commentOut(at, have, depth, "# ")
+	m.commentOut(have, depth, "# ")
 	if k := m.tokens[first]; t.corrected {
 		k.text += "    (" + who + "CHANGED: " + t.ignored + ")"
 		k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: TimeCorrected, Keyword: t.kw,
@@ -334,34 +394,30 @@ func (m *merger) leftOut(at map[string]*node, have []string, depth int) {
 
 // commentOut adds a statement and its block as comments, with the text of the first director. The
 // comments of the other directors in that block move to the next line that they have in the result.
-func (m *merger) commentOut(at map[string]*node, have []string, depth int, mark string) {
-	t := at[have[0]]
-	k := &token{text: mark + t.text, depth: depth, prefixes: []string{""}, changed: true,
-		from: append(m.origins(at, have, func(t *node) int { return t.seq }),
-			m.origins(at, have, func(t *node) int { return t.open })...)}
-	m.add(k)
+func (m *merger) commentOut(have []version, depth int, mark string) {
+	t := have[0].node
+	k := m.add(token{text: mark + t.text, depth: depth, prefixes: unconditional, changed: true,
+		from: slices.Concat(m.origins(have, ofStatement), m.origins(have, ofOpen))})
 	if !t.block {
 		return
 	}
 	k.text += " {"
 	for i, c := range t.children {
-		below := map[string]*node{}
-		var same []string
-		for _, n := range have {
-			if list := at[n].children; i < len(list) && list[i].text == c.text {
-				below[n], same = list[i], append(same, n)
+		var same []version
+		for _, v := range have {
+			if i < len(v.children) && v.children[i].text == c.text {
+				same = append(same, version{v.director, v.children[i]})
 			}
 		}
-		m.commentOut(below, same, depth+1, mark)
+		m.commentOut(same, depth+1, mark)
 	}
-	m.add(&token{text: mark + "}", depth: depth, prefixes: []string{""}, changed: true,
-		from: m.origins(at, have, func(t *node) int { return t.end })})
+	m.add(token{text: mark + "}", depth: depth, prefixes: unconditional, changed: true, from: m.origins(have, ofEnd)})
 }
 
 // reportDifference reports a difference between the directors at the last token.
-func (m *merger) reportDifference(t *node, have []string, what string) {
+func (m *merger) reportDifference(t *node, have []version, what string) {
 	if strings.Contains(what, "%s") {
-		what = fmt.Sprintf(what, strings.Join(have, ", "))
+		what = fmt.Sprintf(what, strings.Join(m.names(have), ", "))
 	}
 	k := m.tokens[len(m.tokens)-1]
 	k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: "files-differ", Keyword: t.kw,
@@ -381,35 +437,48 @@ func (m *merger) reportSharedSource(who []string) {
 			`directors except NAME). Then run clusterctl check`})
 }
 
-func (m *merger) add(t *token) { m.tokens = append(m.tokens, t) }
-
-// statement adds a statement that the directors in who have in common.
-func (m *merger) statement(at map[string]*node, who []string, depth int) {
-	t := at[who[0]]
-	m.add(&token{text: t.text, depth: depth, prefixes: m.prefixes(who), changed: t.rewritten,
-		from: m.origins(at, who, func(t *node) int { return t.seq })})
+func (m *merger) add(t token) *token {
+	k := m.tokenSlab.next()
+	*k, m.tokens = t, push(m.tokens, k)
+	return k
 }
 
+// statement adds a statement that some directors have in common.
+func (m *merger) statement(who []version, depth int) {
+	t := who[0]
+	m.add(token{text: t.text, depth: depth, prefixes: m.prefixes(who), changed: t.rewritten,
+		from: m.origins(who, ofStatement)})
+}
+
+func ofStatement(t *node) int { return t.seq }
+func ofOpen(t *node) int      { return t.open }
+func ofEnd(t *node) int       { return t.end }
+
 // origins finds a statement or one of its braces in the directors' files.
-func (m *merger) origins(at map[string]*node, who []string, seq func(*node) int) (list []origin) {
-	for _, n := range who {
-		if s := seq(at[n]); s > 0 {
-			list = append(list, origin{m.originals[n], s})
+func (m *merger) origins(who []version, seq func(*node) int) []origin {
+	list := m.originSlab.take(len(who))[:0]
+	for _, v := range who {
+		if s := seq(v.node); s > 0 {
+			list = append(list, origin{m.originals[v.director], s})
 		}
 	}
 	return list
 }
 
+// unconditional is the token.prefixes of a line for all directors.
+var unconditional = []string{""}
+
 // prefixes returns the conditions under which a line applies to the directors in who.
-func (m *merger) prefixes(who []string) (list []string) {
-	others := slices.DeleteFunc(slices.Clone(m.nodes), func(n string) bool { return slices.Contains(who, n) })
-	switch {
-	case len(others) == 0:
-		return []string{""}
-	case len(others) == 1 && len(who) > 1:
-		return []string{"@^" + others[0] + " "}
+func (m *merger) prefixes(who []version) (list []string) {
+	if len(who) == len(m.nodes) {
+		return unconditional
 	}
-	for _, n := range who {
+	names := m.names(who)
+	if len(who) > 1 && len(who) == len(m.nodes)-1 {
+		other := slices.IndexFunc(m.nodes, func(n string) bool { return !slices.Contains(names, n) })
+		return []string{"@^" + m.nodes[other] + " "}
+	}
+	for _, n := range names {
 		list = append(list, "@"+n+" ")
 	}
 	return list

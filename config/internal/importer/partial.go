@@ -285,7 +285,7 @@ const usesNote = "; keepalived uses "
 // joinReplacements removes the replacements that were rejected in a later round, so that a line with
 // several faults gets one comment, which has the original text and the final result.
 func joinReplacements(list []*node) []*node {
-	var out []*node
+	out := list[:0]
 	for _, t := range list {
 		t.children = joinReplacements(t.children)
 		if len(out) == 0 || !t.rewritten || t.ignored == "" || t.block || t.corrected || !out[len(out)-1].replaced {

@@ -1,15 +1,12 @@
 package importer
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
 	"quorate/config/internal/schema"
-	"quorate/config/internal/source"
 	"quorate/config/internal/syntax"
 )
 
@@ -27,6 +24,7 @@ type node struct {
 	children  []*node
 
 	open, end int    // like seq, for the braces; 0 if they are missing
+	misspelt  bool   // its keyword is unknown, and may be close to a known one
 	rewritten bool   // it replaces a statement that keepalived reads differently than it is written
 	corrected bool   // it is a time that keepalived misreads, see correctTime
 	replaced  bool   // keepalived uses a part of the line, which follows the comment
@@ -35,24 +33,22 @@ type node struct {
 	note string // follows ignored: how an unknown block shifts the braces
 }
 
-// process is a syntax.Handler that nests statements as one of keepalived's processes does. Each
+// process nests statements as one of keepalived's processes does. Each
 // process reads the whole file and skips the others' blocks by counting braces, so an extra brace
 // affects them differently. The contents of an unknown block belong to the enclosing block: the { is
 // skipped, and the } closes the enclosing block (lib/parser.c, process_stream).
 type process struct {
-	name   string
-	schema *schema.Schema
-	stack  []processLevel // the first is the file
-	skip   int            // open braces of a skipped block; -1 before its {
-	seq    int
-	last   *syntax.Stmt // the reader may still fill in its Rest
-	tree   *node        // of last
-	top    []*node
+	*scanner
+	name  string
+	stack []processLevel // the first is the file
+	skip  int            // open braces of a skipped block; -1 before its {
+	top   []*node
+
+	tree *node           // of scanner.last, if this process has one
+	def  *schema.Keyword // of tree
 
 	early   processLevel // the last block that was closed by the } of an unknown block
 	earlyAt diag.Pos     // of that }
-
-	original original
 }
 
 type processLevel struct {
@@ -83,17 +79,16 @@ func (p *process) level() *processLevel { return &p.stack[len(p.stack)-1] }
 
 // settle completes the node of the last statement.
 func (p *process) settle() {
-	if p.last == nil {
-		return
-	}
-	s, t := p.last, p.tree
-	p.last = nil
-	t.text = s.Text()
+	s, t := &p.last, p.tree
+	p.tree, s.Def = nil, p.def
+	t.text = p.textOfLast()
 	t.canonical, t.key = t.text, t.kw
 	switch {
 	case t.ignored != "":
 		t.key = "# " + t.text // must not match another director's setting
 	case t.list:
+		t.key = t.text
+	case t.block && !s.Def.HasOwnQuoting() && !strings.Contains(t.text, `"`):
 		t.key = t.text
 	case t.block:
 		t.key = strings.Join(syntax.Texts(s.Words), " ")
@@ -118,57 +113,46 @@ func (p *process) add(t *node) {
 	p.top = append(p.top, t)
 }
 
-// advance starts the next statement or brace.
-func (p *process) advance(at diag.Pos) {
-	p.settle()
-	p.seq++
-	p.original.addToken(at)
-}
-
-func (p *process) Line(l syntax.Line) { p.original.addLine(l) }
-
-func (p *process) AtTopLevel() bool { return len(p.stack) == 1 && p.skip <= 0 }
-
-func (p *process) Statement(words []syntax.Word) *syntax.Stmt {
-	p.advance(words[0].Pos)
-	s := &syntax.Stmt{Words: slices.Clone(words), Pos: words[0].Pos}
+// statement adds scanner.last.
+func (p *process) statement() {
 	if p.skip > 0 {
-		return s
+		return
 	}
+	s := &p.last
 	p.skip = 0 // the skipped keyword had no block
 	l := p.level()
 	l.bare = false
 	s.Scope = l.in
-	t := &node{kw: s.Keyword(), path: s.Path(), pos: s.Pos, list: l.list}
-	if !l.list {
-		s.Def = l.in.Lookup(t.kw)
-		if s.Def != nil && len(p.stack) == 1 && !p.reads(t.kw) {
-			p.skip = -1
-			return s
+	if p.def = nil; !l.list {
+		p.def = l.in.Lookup(s.Keyword())
+	}
+	if p.def != nil && len(p.stack) == 1 && !p.reads(s.Keyword()) {
+		p.skip = -1
+		return
+	}
+	t := p.nodes.next()
+	t.kw, t.path, t.pos, t.list = s.Keyword(), s.Path(), s.Pos, l.list
+	if !l.list && p.def == nil && !keptByImport(t.path, t.kw) {
+		p.countIgnored(t.pos)
+		t.ignored = "unknown keyword " + schema.Where(t.path)
+		if why := lex.DescribeInvisible(t.kw); why != "" {
+			t.ignored += ": " + why
+		} else if s.OpensComment(0) {
+			t.ignored += "; " + diag.HintBlockComment
+		} else {
+			t.misspelt = true
 		}
-		if s.Def == nil && !keptByImport(t.path, t.kw) {
-			t.ignored = "unknown keyword " + schema.Where(t.path)
-			if why := lex.DescribeInvisible(t.kw); why != "" {
-				t.ignored += ": " + why
-			} else if s.OpensComment(0) {
-				t.ignored += "; " + diag.HintBlockComment
-			} else if n, ok := p.schema.Nearest(t.path, t.kw); ok {
-				t.hint = "did you mean " + n + "?"
-			}
-			if p.early.t != nil && p.early.in.Lookup(t.kw) != nil {
-				t.note = fmt.Sprintf("; the } at %s has already closed the %s block", p.earlyAt, p.early.t.kw)
-				p.early = processLevel{}
-			}
+		if p.early.t != nil && p.early.in.Lookup(t.kw) != nil {
+			t.note = fmt.Sprintf("; the } at %s has already closed the %s block", p.earlyAt, p.early.t.kw)
+			p.early = processLevel{}
 		}
 	}
-	p.last, p.tree = s, t
+	p.tree = t
 	p.add(t)
-	if s.Def != nil && s.Def.IsBlock() {
+	if p.def != nil && p.def.IsBlock() {
 		t.block = true
-		p.stack = append(p.stack, processLevel{t: t, in: s.Def.Body, list: s.Def.Kind == "listblock",
-			bare: true})
+		p.stack = append(p.stack, processLevel{t: t, in: p.def.Body, list: p.def.Kind == "listblock", bare: true})
 	}
-	return s
 }
 
 // brace reports whether t is a stray brace.
@@ -176,11 +160,11 @@ func (t *node) brace() bool { return t.text == "{" || t.text == "}" }
 
 // brace adds a stray brace.
 func (p *process) brace(text, why string, at diag.Pos) {
+	p.countIgnored(at)
 	p.add(&node{text: text, canonical: text, key: "# " + text, kw: text, ignored: why, pos: at})
 }
 
-func (p *process) Open(at diag.Pos) {
-	p.advance(at)
+func (p *process) open(at diag.Pos) {
 	switch l := p.level(); {
 	case p.skip < 0:
 		p.skip = 1
@@ -208,8 +192,7 @@ func (p *process) Open(at diag.Pos) {
 	}
 }
 
-func (p *process) Close(at diag.Pos) {
-	p.advance(at)
+func (p *process) close(at diag.Pos) {
 	switch {
 	case p.skip > 0:
 		p.skip--
@@ -223,63 +206,6 @@ func (p *process) Close(at diag.Pos) {
 		p.skip = 0
 		p.brace("}", "unexpected }", at)
 	}
-}
-
-// imported is a director's configuration as keepalived reads it.
-type imported struct {
-	trees    []*node
-	original *original
-	errors   diag.Diagnostics // syntax errors, including undefined variables, whose braces open and close blocks
-	notes    diag.Diagnostics // about the encoding of files
-	ids      []syntax.Word    // config IDs in conditions
-}
-
-// readAsKeepalived reads a configuration once for each of keepalived's processes, and combines the
-// results.
-func (im Importer) readAsKeepalived(main string, src source.Source, id string) (in imported) {
-	used := map[int]bool{}
-	var found diag.Diagnostics
-	for _, name := range processes {
-		s := &diag.Sink{}
-		p := &process{name: name, schema: im.Schema, stack: []processLevel{{in: im.Schema.Root}}}
-		res := syntax.Scan(syntax.Input{Main: main, Source: src, ConfigID: id, Sink: s}, p)
-		p.settle()
-		in.trees = append(in.trees, p.top...)
-		markUsed(p.top, used)
-		found, in.ids, in.original = s.List, res.ConfigIDs, &p.original // the same for all processes
-	}
-	slices.SortStableFunc(in.trees, func(a, b *node) int { return cmp.Compare(a.seq, b.seq) })
-	in.trees = dedupIgnored(in.trees, used, map[int]bool{})
-	for _, d := range found {
-		if d.Severity == diag.Error {
-			in.errors = append(in.errors, d)
-		} else if d.Code == diag.CodeEncoding {
-			in.notes = append(in.notes, d)
-		}
-	}
-	return in
-}
-
-func markUsed(list []*node, used map[int]bool) {
-	for _, t := range list {
-		if t.ignored == "" {
-			used[t.seq] = true
-		}
-		markUsed(t.children, used)
-	}
-}
-
-// dedupIgnored removes the ignored nodes that another process uses or has already reported.
-func dedupIgnored(list []*node, used, told map[int]bool) []*node {
-	return slices.DeleteFunc(list, func(t *node) bool {
-		t.children = dedupIgnored(t.children, used, told)
-		if t.ignored == "" {
-			return false
-		}
-		again := used[t.seq] || told[t.seq]
-		told[t.seq] = true
-		return again
-	})
 }
 
 // keptByImport reports whether import keeps a word that keepalived ignores and quorate reads, so

@@ -3,6 +3,7 @@ package redact
 import (
 	"slices"
 	"strings"
+	"unicode"
 
 	"quorate/config/internal/lex"
 	"quorate/config/internal/schema"
@@ -45,7 +46,8 @@ func isAuthType(name string) bool { return schema.Distance(strings.ToLower(name)
 // isSecretName reports whether the name of a keyword, option or variable suggests a secret. The name
 // matters for variables too, because they may be used in another file.
 func isSecretName(name string) bool {
-	if len(name) < 2 || schema.IsPublic(name) || strings.Contains(name, "/") ||
+	if len(name) < 2 || !strings.ContainsFunc(name, unicode.IsLetter) || schema.IsPublic(name) ||
+		strings.Contains(name, "/") ||
 		strings.Trim(name, "${}") == "_PWD" { // a directory
 		return false
 	}

@@ -88,7 +88,7 @@ func secretVariables(files source.Files) map[string]bool {
 			if !strings.Contains(text, "$") {
 				continue
 			}
-			m := Masker{vars: vars}
+			m := Masker{vars: vars} // not a Scanner: vars changes
 			for line := range strings.Lines(text) {
 				for _, s := range m.Line(line) {
 					usedVariables(line[s.From:s.To], vars)
@@ -105,9 +105,10 @@ func Text(text string) string { return maskText(text, nil) }
 // maskText hides the secrets of a text, line by line.
 func maskText(text string, vars map[string]bool) string {
 	var b strings.Builder
-	m := Masker{vars: vars}
+	b.Grow(len(text))
+	s := NewScanner(Masker{vars: vars})
 	for line := range strings.Lines(text) {
-		b.WriteString(Hide(line, m.Line(line)))
+		b.WriteString(Hide(line, s.Line(line)))
 	}
 	return b.String()
 }

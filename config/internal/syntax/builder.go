@@ -104,6 +104,10 @@ func (b *builder) Statement(words []Word) *Stmt {
 	if len(b.stack) == 1 && b.last != nil {
 		b.flush(b.last)
 	}
+	if b.used >= maxBlock {
+		b.sink.Stopf(words[0].Pos, "is a } missing above?",
+			"this top-level block has more than the limit of %d statements", maxBlock)
+	}
 	s := b.alloc()
 	s.Words = append(s.Words, words...)
 	s.Pos, s.Def, s.Scope = words[0].Pos, kw, b.in()

@@ -57,6 +57,9 @@ func (r *reader) fast(f *frame) bool {
 	}
 	f.data, f.line = next, text
 	f.lineno++
+	if r.tree == nil { // the builder has no use for lines
+		r.out.Line(Line{Text: strings.TrimSuffix(text, "\r"), Pos: diag.Pos{File: f.name, Line: f.lineno, Column: 1}})
+	}
 	words := r.words[:0]
 	start := 0 // of the segment's first word
 	pos := diag.Pos{File: f.name, Line: f.lineno}
@@ -81,12 +84,12 @@ func (r *reader) fast(f *frame) bool {
 			}
 			pos.Column = int32(i + 1)
 			if c == '{' {
-				r.tree.Open(pos)
+				r.out.Open(pos)
 			} else {
-				r.tree.Close(pos)
+				r.out.Close(pos)
 			}
 			i++
-			if r.tree.tooDeep || r.sink.Full() {
+			if r.tree != nil && r.tree.tooDeep || r.sink.Full() {
 				r.stop()
 				break
 			}
@@ -112,7 +115,7 @@ func (r *reader) fast(f *frame) bool {
 }
 
 func (r *reader) plainStatement(words []Word, segment string, start int) *Stmt {
-	s := r.tree.Statement(words)
+	s := r.out.Statement(words)
 	if !s.Def.HasOwnQuoting() {
 		return s // Rest is not needed
 	}

@@ -60,6 +60,12 @@ func (r *reader) open(name string, from diag.Pos, parent *frame) error {
 		r.tooLarge(name, from)
 		return nil
 	}
+	if r.pieces += strings.Count(data, "\n") + strings.Count(data, "{") + strings.Count(data, "}"); r.pieces > maxPieces {
+		r.sink.Stopf(cmp.Or(from, diag.At(name, 0, 0)), hintTooLarge,
+			"%q makes the configuration longer than the limit of %d lines and braces", name, maxPieces)
+		r.stop()
+		return nil
+	}
 	if !r.checkFile(name, data, form) {
 		r.stop()
 		return nil
@@ -68,9 +74,10 @@ func (r *reader) open(name string, from diag.Pos, parent *frame) error {
 	return nil
 }
 
+const hintTooLarge = "check that this is the right file, or divide the services among several clusters"
+
 func (r *reader) tooLarge(name string, from diag.Pos) {
-	r.sink.Errorf(cmp.Or(from, diag.At(name, 0, 0)), "too-large", "",
-		"check that this is the right file, or divide the services among several clusters",
+	r.sink.Stopf(cmp.Or(from, diag.At(name, 0, 0)), hintTooLarge,
 		"%q makes the configuration larger than the limit of %d MiB", name, source.MaxBytes>>20)
 	r.stop()
 }

@@ -22,6 +22,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 		"Nesting of blocks": MaxDepth, "Nesting of variables": maxVariableDepth,
 		"variables are expanded": fmt.Sprint(maxLine>>10, " KiB"), "and repetitions": fmt.Sprint(maxExpansion>>20, " MiB"),
 		"repeated lines": maxSubstitutions, "`~SEQ`": maxRepetitions,
+		"braces, counted together": maxPieces, "one top-level block": maxBlock,
 	} {
 		if row := fmt.Sprintf("%s | %v |", what, limit); !strings.Contains(text, row) {
 			t.Errorf("docs/configuration.md has no row that ends in %q", row)

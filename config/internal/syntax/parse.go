@@ -57,7 +57,8 @@ func Parse(in Input, opt Options, each func(*Stmt)) Result {
 type Handler interface {
 	// Line is called for each physical line, before its statements and braces.
 	Line(Line)
-	// Statement must copy words. The reader fills in Rest, Glued and Cut of the result.
+	// Statement must copy words. The reader fills in Cut of the result, and Rest and Glued if its Def has
+	// its own quoting.
 	Statement(words []Word) *Stmt
 	Open(at diag.Pos)
 	Close(at diag.Pos)
@@ -68,7 +69,7 @@ type Handler interface {
 // Scan expands a configuration like Parse, but leaves the nesting of blocks to h. As in keepalived,
 // the braces of an undefined ${NAME} count as block braces.
 func Scan(in Input, h Handler) Result {
-	r := &reader{src: in.Source, id: in.ConfigID, sink: in.Sink, opt: Options{NoFastPath: true}, out: h}
+	r := &reader{src: in.Source, id: in.ConfigID, sink: in.Sink, out: h}
 	r.readMain(in.Main)
 	return r.result()
 }
@@ -80,7 +81,9 @@ func (r *reader) result() Result {
 // Limits of one parse. They exceed what real files need, and stop a hostile file before it costs much
 // memory or time. docs/configuration.md lists them.
 const (
-	maxFiles          = 100_000 // a file counts each time it is included
+	maxFiles          = 100_000    // a file counts each time it is included
+	maxPieces         = 10_000_000 // lines and braces, which bound the statements
+	maxBlock          = 1_000_000  // statements in one top-level block, which are all in memory
 	maxIncludeDepth   = 16
 	MaxDepth          = 32        // nesting of blocks
 	maxLine           = 64 << 10  // one line after substitution

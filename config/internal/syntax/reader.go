@@ -26,6 +26,7 @@ type reader struct {
 
 	// Totals that are compared with limits.
 	bytes, files  int
+	pieces        int // see maxPieces
 	expanded      int // bytes produced by variables
 	lookedAhead   int // bytes scanned to find a wrong brace
 	substitutions int

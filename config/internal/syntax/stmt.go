@@ -44,29 +44,47 @@ func (s *Stmt) Path() string {
 }
 
 // Text returns the statement as one line, without its block.
-func (s *Stmt) Text() string {
+func (s *Stmt) Text() string { return string(s.AppendText(make([]byte, 0, 128))) }
+
+// AppendText appends Text to b.
+func (s *Stmt) AppendText(b []byte) []byte {
 	if len(s.Words) == 0 { // an anonymous block
-		return ""
+		return b
 	}
-	var b strings.Builder
-	b.WriteString(Quote(s.Words[0]))
+	b = append(b, Quote(s.Words[0])...)
 	if s.Def.HasOwnQuoting() {
-		b.WriteString(Literal(s.Glued))
+		b = append(b, Literal(s.Glued)...)
 		if s.Rest.Text != "" {
-			b.WriteString(" " + Literal(s.Rest.Text))
+			b = append(append(b, ' '), Literal(s.Rest.Text)...)
 		}
-		return b.String()
+		return b
 	}
 	for _, w := range s.Words[1:] {
-		b.WriteString(" " + QuoteValue(s.Keyword(), w))
+		b = append(append(b, ' '), QuoteValue(s.Keyword(), w)...)
 	}
-	return b.String()
+	return b
+}
+
+// special holds the bytes that end a word without quotes, or change its meaning.
+var special = func() (t [256]bool) {
+	for _, c := range []byte(lex.Blanks + "#!{}$\"") {
+		t[c] = true
+	}
+	return t
+}()
+
+func hasSpecial(text string) bool {
+	for i := range len(text) {
+		if special[text[i]] {
+			return true
+		}
+	}
+	return false
 }
 
 // Quote returns a word, in quotes if it would not otherwise be read back as one word.
 func Quote(w Word) string {
-	if w.Text == "" || strings.ContainsAny(w.Text, lex.Blanks+"#!{}$\"") ||
-		strings.IndexByte("@~", w.Text[0]) >= 0 {
+	if w.Text == "" || hasSpecial(w.Text) || w.Text[0] == '@' || w.Text[0] == '~' {
 		if strings.ContainsAny(w.Text, `"`) {
 			return w.Text
 		}
