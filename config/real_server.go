@@ -171,6 +171,37 @@ func (d *decoder) otherPort(port Value[int], v *VirtualServer, method, kw string
 			"virtual_server's port) instead of %d", method, v.Port.V, port.V)
 }
 
+// checkDestinations warns about real servers of a service that differ only in a port that DR or TUN
+// discards. They become one IPVS destination. keepalived 2.2.7 does the same, and removes that destination
+// when either of them fails (measured).
+func (d *decoder) checkDestinations(v *VirtualServer) {
+	method := func(r *RealServer) string { return cmp.Or(r.LBKind.V, v.LBKind.V) }
+	discards := func(r *RealServer) bool { return method(r) != "NAT" && r.Port.V != v.Port.V }
+	if !slices.ContainsFunc(v.RealServers, discards) {
+		return
+	}
+	seen := make(map[netip.AddrPort]*RealServer, len(v.RealServers))
+	for _, r := range v.RealServers {
+		to := netip.AddrPortFrom(r.Addr.V, uint16(r.Port.V))
+		if discards(r) {
+			to = netip.AddrPortFrom(r.Addr.V, uint16(v.Port.V))
+		}
+		first := seen[to]
+		if first == nil {
+			seen[to] = r
+			continue
+		}
+		kind := method(r)
+		if !discards(r) {
+			kind = method(first)
+		}
+		d.Warnf(r.Pos, "same-destination", "real_server",
+			"keep one of the two blocks, give each server its own IP address, or use NAT for both",
+			"real_server %s and real_server %s differ only in the port, which %s forwarding cannot change. "+
+				"IPVS gets one server for both, so traffic is not balanced between them", first, r, kind)
+	}
+}
+
 // fromSlab returns a new value. They are allocated n at a time: a large file has tens of thousands
 // of them. Choose n so that the slab almost fills a size class of the allocator.
 func fromSlab[T any](slab *[]T, n int) *T {

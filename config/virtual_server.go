@@ -309,6 +309,7 @@ func (d *decoder) finishService(v *VirtualServer) {
 				`real servers keep receiving traffic even when the quorum is lost`, v)
 	}
 	d.checkSourceHash(v)
+	d.checkDestinations(v)
 	if n := d.facts.unchecked; n > 0 {
 		check := "TCP_CHECK"
 		if v.Protocol.Set && v.Protocol.V == "UDP" { // a server that has UDP alone would be taken out
