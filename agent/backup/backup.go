@@ -13,6 +13,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/userfile"
 )
 
 // format is that of the lines. A program reads those that are not newer than it is.
@@ -55,7 +56,8 @@ func (b *Backup) Write(w io.Writer) error {
 
 // read reads the lines, which must be whole, and hands each key to take.
 func read(r io.Reader, take func(cluster.KV)) (h Head, err error) {
-	dec := json.NewDecoder(r)
+	record := userfile.BackupRecord.Limit(userfile.Backup.Limit(r))
+	dec := json.NewDecoder(record)
 	if err := dec.Decode(&h); err != nil {
 		return h, err
 	}
@@ -65,6 +67,7 @@ func read(r io.Reader, take func(cluster.KV)) (h Head, err error) {
 	}
 	last := ""
 	for n := range h.Keys {
+		record.Restart()
 		var kv cluster.KV
 		if err := dec.Decode(&kv); err != nil {
 			return h, fmt.Errorf("key %d of %d: %w", n+1, h.Keys, err)
@@ -103,12 +106,16 @@ func Seal(w io.Writer, lines io.Reader, passphrase string) (Head, error) {
 	return h, errors.Join(err, packed.Close(), sealed.Close())
 }
 
+// maxWindow limits the memory of decompression. Seal needs 8 MiB.
+const maxWindow = 128 << 20
+
 // Open reads a file, whole: what was changed or cut short anywhere is refused.
 func Open(r io.Reader, passphrase string) (*Backup, error) {
 	with, err := age.NewScryptIdentity(passphrase)
 	if err != nil {
 		return nil, err
 	}
+	with.SetMaxWorkFactor(userfile.MaxWorkFactor)
 	plain, err := age.Decrypt(r, with)
 	if wrong := (*age.NoIdentityMatchError)(nil); errors.As(err, &wrong) {
 		return nil, api.Errorf(api.CodeDenied, "wrong passphrase for this backup")
@@ -117,7 +124,7 @@ func Open(r io.Reader, passphrase string) (*Backup, error) {
 		return nil, api.Errorf(api.CodeInvalid, "this file is not a backup, or its header is damaged: %v", err)
 	}
 	b := &Backup{}
-	unpacked, err := zstd.NewReader(plain)
+	unpacked, err := zstd.NewReader(plain, zstd.WithDecoderMaxWindow(maxWindow))
 	if err == nil {
 		defer unpacked.Close()
 		b.Head, err = read(unpacked, func(kv cluster.KV) { b.KVs = append(b.KVs, kv) })

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"quorate/agent/identity"
+	"quorate/internal/userfile"
 )
 
 // Certificates has the one that browsers get. Unless the operator has put his own into the file,
@@ -62,7 +63,7 @@ func (c *Certificates) Get(name, address string) (*tls.Certificate, error) {
 	}
 	host, _, _ := net.SplitHostPort(address)
 	if err == nil {
-		b, rerr := os.ReadFile(path)
+		b, rerr := userfile.Setting.Read(path)
 		cert, perr := tls.X509KeyPair(b, b)
 		if rerr != nil || perr != nil {
 			return c.instead(fmt.Errorf("%s: %w", path, cmp.Or(rerr, perr)), name, host)

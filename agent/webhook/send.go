@@ -12,13 +12,13 @@ import (
 	"net/http/httptrace"
 	"net/netip"
 	"net/url"
-	"os"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"quorate/agent/alert"
 	"quorate/config"
+	"quorate/internal/userfile"
 	"quorate/node/host/notify"
 )
 
@@ -33,12 +33,7 @@ func Open(h config.Webhook, p *notify.Policy) (config.Webhook, error) {
 		if err := p.Reads(h.File); err != nil {
 			return h, err
 		}
-		f, err := os.OpenFile(h.File, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-		if err != nil {
-			return h, err
-		}
-		defer func() { _ = f.Close() }()
-		text, err := io.ReadAll(io.LimitReader(f, 8<<10))
+		text, err := userfile.Setting.Read(h.File)
 		if err != nil {
 			return h, err
 		}

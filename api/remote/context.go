@@ -22,6 +22,7 @@ import (
 	"quorate/internal/durable"
 	"quorate/internal/memberkey"
 	"quorate/internal/textfile"
+	"quorate/internal/userfile"
 )
 
 // Context is the content of a context file: a user's credentials and the directors' addresses.
@@ -72,6 +73,7 @@ func (c *Context) Unseal(passphrase string) error {
 	if err != nil {
 		return err
 	}
+	with.SetMaxWorkFactor(userfile.MaxWorkFactor)
 	r, err := age.Decrypt(armor.NewReader(strings.NewReader(c.Key)), with)
 	if err != nil {
 		return api.Errorf(api.CodeUsage, "wrong passphrase for %s", c.path)
@@ -113,7 +115,7 @@ func LoadContext(name string) (*Context, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := os.ReadFile(path)
+	b, err := userfile.Credential.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, api.Errorf(api.CodeUsage, "there is no context %s: %v", name, err).
 			WithHint("ask a cluster admin to create the file: clusterctl user add NAME --role viewer")

@@ -221,7 +221,7 @@ func (c *cli) stepper(o simOptions) func() {
 	lines := bufio.NewReader(c.In)
 	return func() {
 		console.Say(c.Out, "-- press Enter to continue")
-		_, _ = lines.ReadString('\n') // at its end the rest is played without stopping
+		_, _ = lines.ReadSlice('\n') // at its end the rest is played without stopping
 		console.Say(c.Out, "\n")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"quorate/internal/console"
+	"quorate/internal/userfile"
 	"quorate/netns-tests/scenarios"
 )
 
@@ -66,7 +67,7 @@ func (c *cli) simFiles(o *simOptions, args []string) ([]scenarioFile, error) {
 // findScenario reads a file, or the built-in scenario of that name.
 func findScenario(name string) (scenarioFile, error) {
 	short := strings.TrimSuffix(filepath.Base(name), ".txt")
-	b, err := os.ReadFile(name)
+	b, err := userfile.Scenario.Read(name)
 	if err == nil {
 		return scenarioFile{name: short, path: name, text: string(b), onDisk: true}, nil
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"slices"
 
 	"al.essio.dev/pkg/shellescape"
@@ -10,6 +9,7 @@ import (
 
 	"quorate/api"
 	"quorate/internal/console"
+	"quorate/internal/userfile"
 	"quorate/sim"
 	"quorate/sim/report"
 	"quorate/sim/scenario"
@@ -84,7 +84,7 @@ func (run *simRunner) updated() (string, error) {
 // simUpdate writes the output of the differing steps into the scenario's file, and returns the
 // result that the run has with the updated file.
 func (c *cli) simUpdate(run *simRunner, r report.Result) (report.Result, error) {
-	current, err := os.ReadFile(run.f.path)
+	current, err := userfile.Scenario.Read(run.f.path)
 	if err != nil {
 		return r, err
 	}

@@ -13,6 +13,7 @@ import (
 	"quorate/api"
 	"quorate/config"
 	"quorate/internal/console"
+	"quorate/node/host/conffile"
 	"quorate/sim"
 	"quorate/sim/rehearsal"
 	"quorate/sim/report"
@@ -28,7 +29,9 @@ func (b besideSource) path(p string) string {
 	return filepath.Join(b.dir, p)
 }
 
-func (b besideSource) ReadFile(p string) ([]byte, error) { return os.ReadFile(b.path(p)) }
+func (b besideSource) ReadFile(p string) ([]byte, error) {
+	return conffile.Source{}.ReadFile(b.path(p))
+}
 
 func (b besideSource) Glob(pattern string) ([]string, error) { return filepath.Glob(b.path(pattern)) }
 
@@ -43,7 +46,8 @@ func ownFiles(confs []string) ([]rehearsal.File, error) {
 		if _, err := os.Stat(path); err != nil {
 			return nil, err
 		}
-		f := rehearsal.File{Node: node, Path: filepath.Base(path), Source: besideSource{filepath.Dir(path)}}
+		f := rehearsal.File{Node: node, Path: filepath.Base(path),
+			Source: &config.Recorder{Source: besideSource{filepath.Dir(path)}}} // a pipe can be read only once
 		if f.Node == "" && len(confs) > 1 {
 			f.Node = routerID(f)
 		}

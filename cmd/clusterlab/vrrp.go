@@ -10,6 +10,7 @@ import (
 	"iter"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/gopacket"
@@ -18,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"quorate/internal/console"
+	"quorate/internal/userfile"
 	"quorate/vrrp/capture"
 )
 
@@ -133,7 +135,14 @@ func (o *decodeOptions) check() error {
 func (c *cli) decodeFile(ctx context.Context, o decodeOptions) error {
 	in, flush := c.In, true
 	if o.file != "-" {
-		f, err := os.Open(o.file)
+		notice := sync.OnceFunc(func() {
+			console.Say(c.Err, "clusterctl: %s is a named pipe; waiting for a program to write to it\n",
+				console.Clean(o.file))
+		})
+		f, err := userfile.OpenPiped(o.file, func() bool { notice(); return ctx.Err() == nil })
+		if err != nil && ctx.Err() != nil {
+			return nil // before anything came
+		}
 		if err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"quorate/config"
 	"quorate/internal/buildinfo"
 	"quorate/internal/manpage"
 	"quorate/internal/sibling"
@@ -426,6 +427,9 @@ func (s *settings) mayHave(keyword string) bool {
 		return true
 	}
 	defer f.Close()
+	if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() || st.Size() > config.MaxBytes {
+		return true // it may never end; the parser has a limit
+	}
 	buf, kept := make([]byte, 32<<10), 0
 	for { // a piece at a time: the workers wait for this
 		n, err := f.Read(buf[kept:])

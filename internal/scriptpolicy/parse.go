@@ -3,7 +3,6 @@ package scriptpolicy
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"os/user"
@@ -11,9 +10,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 
 	"quorate/internal/textfile"
+	"quorate/internal/userfile"
 	"quorate/node"
 )
 
@@ -33,19 +32,8 @@ type rules struct {
 	resolve sync.Once
 }
 
-// readSmall neither blocks on a FIFO nor reads without limit, because another user may have put
-// anything at the path.
-func readSmall(path string) ([]byte, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	return io.ReadAll(io.LimitReader(f, 1<<20))
-}
-
 func parseFile(path string) (*rules, error) {
-	b, err := readSmall(path)
+	b, err := userfile.Setting.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

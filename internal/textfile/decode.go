@@ -68,7 +68,7 @@ func FirstLine(raw []byte) string {
 // soon as that line is complete, so r may be a terminal. The caller limits the size of r.
 func ReadLine(r io.Reader) (string, error) {
 	var raw []byte
-	for buf := make([]byte, 4<<10); ; {
+	for buf := make([]byte, 64<<10); ; {
 		n, err := r.Read(buf)
 		raw = append(raw, buf[:n]...)
 		text, form := Decode(string(raw))

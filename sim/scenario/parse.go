@@ -18,13 +18,14 @@ func Parse(name, text string) (*File, error) {
 	for line := range strings.Lines(text) {
 		p.lines = append(p.lines, strings.TrimRight(line, "\r\n"))
 	}
+	var comment strings.Builder
 	for p.n < len(p.lines) {
 		switch line := p.line(p.n); {
 		case line == "":
 			p.n++
 		case isComment(line):
 			if len(p.file.Directives) == 0 {
-				p.file.Comment += strings.TrimPrefix(line[1:], " ") + "\n"
+				comment.WriteString(strings.TrimPrefix(line[1:], " ") + "\n")
 			}
 			p.n++
 		case line == Rule:
@@ -39,6 +40,7 @@ func Parse(name, text string) (*File, error) {
 		return nil, fmt.Errorf(`%s: no verbs found: a scenario needs lines that start with a verb, such `+
 			`as "world", "conf" or "run"`, name)
 	}
+	p.file.Comment = comment.String()
 	return p.file, nil
 }
 
@@ -82,11 +84,14 @@ func (p *parser) errorf(n int, format string, args ...any) error {
 
 // directive reads one step.
 func (p *parser) directive() error {
-	d := Directive{Line: p.n + 1, Text: p.line(p.n), raw: p.lines[p.n]}
-	for p.n++; strings.HasSuffix(d.Text, `\`) && p.n < len(p.lines); p.n++ {
-		d.raw += "\n" + p.lines[p.n]
-		d.Text = strings.TrimSuffix(d.Text, `\`) + " " + p.line(p.n)
+	first := p.n
+	var text strings.Builder
+	for ; strings.HasSuffix(p.line(p.n), `\`) && p.n+1 < len(p.lines); p.n++ {
+		text.WriteString(strings.TrimSuffix(p.line(p.n), `\`) + " ")
 	}
+	text.WriteString(p.line(p.n))
+	p.n++
+	d := Directive{Line: first + 1, Text: text.String(), raw: strings.Join(p.lines[first:p.n], "\n")}
 	if err := p.input(&d); err != nil {
 		return err
 	}

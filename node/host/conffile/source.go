@@ -1,7 +1,6 @@
 package conffile
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -11,10 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"quorate/config"
 	"quorate/internal/textfile"
+	"quorate/internal/userfile"
 )
 
 // Source is a config.Source on this host's file system.
@@ -24,37 +22,15 @@ var _ config.Source = Source{}
 
 // Open opens a file for reading. It refuses a named pipe, at which open(2) would wait for a writer.
 // The pipe of a shell's <(command) has one.
-func Open(path string) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, err
-	}
-	var on unix.Statfs_t
-	if st, err := f.Stat(); err == nil && st.Mode()&fs.ModeNamedPipe != 0 && unix.Statfs(path, &on) == nil &&
-		on.Type != unix.PIPEFS_MAGIC {
-		_ = f.Close()
-		return nil, &fs.PathError{Op: "open", Path: path, Err: errors.New("is a named pipe")}
-	}
-	return f, nil
-}
+func Open(path string) (*os.File, error) { return userfile.Open(path) }
+
+var configuration = userfile.Kind{Max: config.MaxBytes}
 
 // ReadFile returns the contents of a file.
 func (Source) ReadFile(path string) ([]byte, error) {
-	f, err := Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	st, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	if st.IsDir() {
-		return nil, fmt.Errorf("read %s: is a directory", path)
-	}
-	b, err := ReadAll(f, st.Size())
-	if errors.Is(err, config.ErrTooLarge) {
-		err = fmt.Errorf("read %s: %w", path, err)
+	b, err := configuration.Read(path)
+	if errors.As(err, new(userfile.TooLargeError)) {
+		err = fmt.Errorf("read %s: %w", path, config.ErrTooLarge)
 	}
 	return b, err
 }
@@ -62,17 +38,11 @@ func (Source) ReadFile(path string) ([]byte, error) {
 // ReadAll reads a configuration file of about size bytes. It fails with config.ErrTooLarge instead of
 // returning a part of the file.
 func ReadAll(r io.Reader, size int64) ([]byte, error) {
-	if size > config.MaxBytes {
-		return nil, config.ErrTooLarge
+	b, err := configuration.ReadAll(r, size)
+	if errors.As(err, new(userfile.TooLargeError)) {
+		err = config.ErrTooLarge
 	}
-	b := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead)) // so that it need not grow
-	if _, err := b.ReadFrom(io.LimitReader(r, config.MaxBytes+1)); err != nil {
-		return nil, err
-	}
-	if b.Len() > config.MaxBytes {
-		return nil, config.ErrTooLarge
-	}
-	return b.Bytes(), nil
+	return b, err
 }
 
 // Glob returns the sorted paths that match. A wildcard does not match a leading dot. Directories
@@ -121,7 +91,7 @@ func (Source) Env(name string) (string, bool) { return os.LookupEnv(name) }
 // Key returns a key of auth_hmac from its file: what would stand in the configuration. Errors do
 // not tell what is in the file.
 func Key(path string) (string, error) {
-	b, err := Source{}.ReadFile(path)
+	b, err := userfile.Setting.Read(path)
 	if err != nil {
 		return "", err
 	}
