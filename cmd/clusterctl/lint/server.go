@@ -50,6 +50,7 @@ type rpcError struct {
 const (
 	rpcParse         = -32700
 	rpcNoMethod      = -32601
+	rpcFailed        = -32803
 	rpcInvalidParams = -32602
 )
 
@@ -212,7 +213,11 @@ func (s *languageServer) handle(m rpcMessage) (result any, rerr *rpcError, err e
 		}
 		return items, nil, nil
 	case "textDocument/formatting":
-		if laid := config.Format(text); laid != text {
+		laid, over := config.FormatFile("", text)
+		if over != nil {
+			return nil, &rpcError{rpcFailed, over[0].Message}, nil
+		}
+		if laid != text {
 			end := position{strings.Count(text, "\n"), units(text[strings.LastIndexByte(text, '\n')+1:])}
 			return []object{{"range": span{End: end}, "newText": laid}}, nil, nil
 		}

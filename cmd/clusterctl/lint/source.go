@@ -37,26 +37,39 @@ func (o Overlay) Glob(p string) ([]string, error) { return o.Source.Glob(p) }
 type Disk struct {
 	conffile.Source
 	In io.Reader // what "-" and Stdin mean
-	// text is standard input once it was read.
+	// streams has what was read from standard input, pipes and devices. Commands read a file several
+	// times, and these would be empty the second time.
+	streams map[string]stream
+}
+
+type stream struct {
 	text []byte
 	err  error
-	read bool
 }
 
 var _ config.Modes = (*Disk)(nil)
 
 // ReadFile implements config.Source.
 func (d *Disk) ReadFile(path string) ([]byte, error) {
-	if path == Stdin {
-		if !d.read {
-			d.read = true
-			if d.text, d.err = conffile.ReadAll(d.In, 0); d.err != nil {
-				d.err = fmt.Errorf("standard input: %w", d.err)
-			}
+	s, known := d.streams[path]
+	switch {
+	case known:
+		return s.text, s.err
+	case path == Stdin:
+		if s.text, s.err = conffile.ReadAll(d.In, 0); s.err != nil {
+			s.err = fmt.Errorf("standard input: %w", s.err)
 		}
-		return d.text, d.err
+	default:
+		s.text, s.err = d.Source.ReadFile(path)
+		if mode, err := d.Source.Mode(path); err != nil || mode.IsRegular() {
+			return s.text, s.err
+		}
 	}
-	return d.Source.ReadFile(path)
+	if d.streams == nil {
+		d.streams = map[string]stream{}
+	}
+	d.streams[path] = s
+	return s.text, s.err
 }
 
 // Mode returns the permissions of a file where a daemon reads it. A copy elsewhere, such as one

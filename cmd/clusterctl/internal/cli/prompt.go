@@ -14,6 +14,7 @@ import (
 	"quorate/api"
 	"quorate/internal/console"
 	"quorate/internal/textfile"
+	"quorate/internal/userfile"
 )
 
 // Confirm states what will happen and asks a question on the terminal. A script gets an error instead,
@@ -75,7 +76,7 @@ func (c *Session) ReadSecret(what, of, flag, file string, isNew bool) (Secret, e
 		return Secret{}, &api.Error{Code: api.CodeUsage, Message: "other users can read " + file,
 			Hint: "chmod 600 " + shellescape.Quote(file)}
 	}
-	b, err := os.ReadFile(file)
+	b, err := userfile.Credential.Read(file)
 	if err != nil {
 		return Secret{}, console.Usagef("%s: %v", flag, err)
 	}

@@ -16,6 +16,13 @@ import (
 	"quorate/internal/console"
 )
 
+// collectLess makes the garbage collector run less often, until restore is called. That costs little
+// memory: check holds only the file and one service, and diff and import keep most of what they allocate.
+func collectLess() (restore func()) {
+	before := debug.SetGCPercent(400)
+	return func() { debug.SetGCPercent(before) }
+}
+
 func Check(c *cli.Session) *cobra.Command {
 	var nodes []string
 	var node string
@@ -47,9 +54,7 @@ prints these fields:
   # in .git/hooks/pre-commit
   git diff --cached --name-only -- '*.conf' | xargs -r clusterctl check --strict`,
 		RunE: func(_ *cobra.Command, args []string) error {
-			// What is live at any moment is the file and one service: collecting less often costs
-			// little memory.
-			defer debug.SetGCPercent(debug.SetGCPercent(400))
+			defer collectLess()()
 			src := &lint.Disk{In: c.In}
 			var all config.Diagnostics
 			bad, timings := false, []takeover.Timing{}
@@ -156,7 +161,10 @@ includes are kept. Passwords are masked when the output is a terminal.`,
 				if err != nil {
 					return console.Usagef("cannot read the configuration: %v", err)
 				}
-				text := config.Format(string(b))
+				text, exceeded := config.FormatFile(name, string(b))
+				if err := input.Refuse(c, exceeded, src); err != nil {
+					return err
+				}
 				switch same := text == string(b); {
 				case check:
 					if !same {

@@ -3,6 +3,7 @@ package configcmd
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -45,28 +46,35 @@ With --exit-code, the exit code is 0 for equal configurations, 1 for different
 ones, and 2 or more for errors. Comments and layout are ignored. Without --node,
 --exit-code compares all directors, and shows the first one that differs.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			defer collectLess()()
 			ctx := cmd.Context()
 			if exitCode {
 				defer func() { err = reserveStatus1(err) }()
 			}
 			old, now, err := operands(ctx, c, gen, args)
 			if exitCode && gen == 0 && err != nil && api.AsError(err).Code == api.CodeNotFound {
-				old = input.Config{Name: "no generation", Main: "none", Source: config.Files{"none": ""}}
+				old = input.New("no generation", "none", config.Files{"none": ""})
 				now, err = input.FileOrActive(ctx, c, args) // before the first push, all of it is new
 			}
 			if err != nil {
 				return err
 			}
+			now = now.Beside(old)
 			if !exitCode {
 				as := directorOrHost(ctx, c, node, old, now)
 				return showDiff(c, old, now, config.Options{ConfigID: as}, textOnly, planOnly)
 			}
 			as, unnamed := input.Director(ctx, c, node, old, now)
+			for _, f := range []input.Config{old, now} {
+				if err := f.WithinLimits(c, as); err != nil {
+					return err
+				}
+			}
 			if unnamed != nil { // a pipeline's host: start with a director that the files name
-				as = cmp.Or(append(changedFor(old, now, nil), as)...)
+				as = cmp.Or(append(changedFor(old, now, as, nil), as)...)
 			}
 			affected := firstAffected(ctx, c, old, now, as, node == "")
-			_, found := config.Parse(now.Main, now.Source, config.Options{ConfigID: cmp.Or(affected, as)})
+			found := now.Read(cmp.Or(affected, as)).Diagnostics()
 			found = slices.DeleteFunc(found, func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
 			if affected != "" && affected != otherDirectors && found.HasErrors() {
 				return input.Invalid(c, found, now.Source, "")
@@ -114,19 +122,19 @@ func operands(ctx context.Context, c *cli.Session, gen int64, args []string) (ol
 }
 
 // changedFor returns the directors that have @NAME lines and whose settings differ between old and now,
-// apart from the changes in shown.
-func changedFor(old, now input.Config, shown []diff.Change) []string {
-	_, _, before := config.LintTree(old.Main, old.Source, config.Options{})
-	_, _, after := config.LintTree(now.Main, now.Source, config.Options{})
-	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before, after))))
+// apart from the changes in shown, which are those of the director as.
+func changedFor(old, now input.Config, as string, shown []diff.Change) []string {
+	if len(old.Read(as).Names)+len(now.Read(as).Names) == 0 {
+		return nil
+	}
+	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Read("").Names, now.Read("").Names))))
 	known := map[diff.Change]bool{}
 	for _, c := range shown {
 		known[c] = true
 	}
 	return slices.DeleteFunc(names, func(name string) bool {
-		a, _ := config.Parse(old.Main, old.Source, config.Options{ConfigID: name})
-		b, _ := config.Parse(now.Main, now.Source, config.Options{ConfigID: name})
-		return !slices.ContainsFunc(diff.Of(a, b), func(c diff.Change) bool { return !known[c] })
+		return !slices.ContainsFunc(diff.Of(old.Read(name).Config, now.Read(name).Config),
+			func(c diff.Change) bool { return !known[c] })
 	})
 }
 
@@ -150,17 +158,33 @@ func warnSkippedIncludes(c *cli.Session, s input.Config, ds config.Diagnostics) 
 	return skipped
 }
 
-func showDiff(c *cli.Session, old, now input.Config, opt config.Options, textOnly, planOnly bool) error {
-	read := &config.Recorder{Source: now.Source}
-	b, bds := config.Parse(now.Main, read, opt)
-	if g, ok := old.Source.(config.Files); ok {
-		old.Source = config.Unmask(g, read.Files) // only an admin gets the passwords
+// unmasked returns a generation with the passwords that a director reads in now: only an admin gets the
+// generation's own.
+func unmasked(old, now input.Config, director string) input.Config {
+	g, stored := old.Source.(config.Files)
+	masked := func(text string) bool { return strings.Contains(text, config.Stars) }
+	if !stored || !slices.ContainsFunc(slices.Collect(maps.Values(g)), masked) {
+		return old
 	}
-	a, ads := config.Parse(old.Main, old.Source, opt)
+	read := &config.Recorder{Source: now.Source}
+	config.Parse(now.Main, read, config.Options{ConfigID: director, Outline: true})
+	return input.New(old.Name, old.Main, config.Unmask(g, read.Files)).Beside(now)
+}
+
+func showDiff(c *cli.Session, old, now input.Config, opt config.Options, textOnly, planOnly bool) error {
+	is, err := expand(c, now, opt.ConfigID, config.PrintOptions{})
+	if err != nil {
+		return err
+	}
+	old = unmasked(old, now, opt.ConfigID)
+	was, err := expand(c, old, opt.ConfigID, config.PrintOptions{})
+	if err != nil {
+		return err
+	}
+	a, b := old.Read(opt.ConfigID), now.Read(opt.ConfigID)
+	ads, bds := a.Diagnostics(), b.Diagnostics()
 	skippedOld, skippedNew := warnSkippedIncludes(c, old, ads), warnSkippedIncludes(c, now, bds)
-	changes := diff.Of(a, b)
-	was, _ := config.Print(old.Main, old.Source, opt, config.PrintOptions{})
-	is, _ := config.Print(now.Main, now.Source, opt, config.PrintOptions{})
+	changes := diff.Of(a.Config, b.Config)
 	text := textdiff.Unified(old.Name, now.Name, was, is)
 	if c.Output == "json" {
 		if changes == nil {
@@ -172,7 +196,7 @@ func showDiff(c *cli.Session, old, now input.Config, opt config.Options, textOnl
 		name string
 		ds   config.Diagnostics
 	}{{old.Name, ads}, {now.Name, bds}} {
-		x.ds = slices.DeleteFunc(slices.Clone(x.ds), func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
+		x.ds = slices.DeleteFunc(x.ds, func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
 		if n := x.ds.Count(config.Error); n > 0 {
 			console.Say(c.Err,
 				"clusterctl: %s has %s; comparing only the valid parts (for details: clusterctl check)\n",
@@ -190,7 +214,7 @@ func showDiff(c *cli.Session, old, now input.Config, opt config.Options, textOnl
 		for _, x := range changes {
 			console.Say(c.Out, "%s\n", console.Clean(x.String()))
 		}
-		for _, name := range changedFor(old, now, changes) {
+		for _, name := range changedFor(old, now, opt.ConfigID, changes) {
 			console.Say(c.Out, "director %s has changes that are not shown above; to see them, "+
 				"add --node %[1]s\n", console.Clean(name))
 		}

@@ -42,20 +42,16 @@ func firstAffected(ctx context.Context, c *cli.Session, old, now input.Config, a
 	}
 	for i := 0; i < len(names); i++ {
 		opt, po := config.Options{ConfigID: names[i]}, config.PrintOptions{ShowSecrets: true}
-		read, before := &config.Recorder{Source: now.Source}, old.Source
-		is, _ := config.Print(now.Main, read, opt, po)
-		if g, ok := before.(config.Files); ok {
-			before = config.Unmask(g, read.Files) // only an admin gets the passwords
-		}
-		if was, _ := config.Print(old.Main, before, opt, po); was != is {
+		is, _ := config.Print(now.Main, now.Source, opt, po)
+		if was, _ := config.Print(old.Main, unmasked(old, now, names[i]).Source, opt, po); was != is {
 			return names[i]
 		}
 		if !all {
 			break
 		}
 		for _, f := range []input.Config{old, now} {
-			_, _, ids := config.LintTree(f.Main, f.Source, opt)
-			ids = slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(names, id) })
+			ids := slices.DeleteFunc(slices.Clone(f.Read(names[i]).Names),
+				func(id string) bool { return slices.Contains(names, id) })
 			names = slices.Insert(names, i+1, ids...)
 		}
 	}

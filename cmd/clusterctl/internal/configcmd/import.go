@@ -51,6 +51,7 @@ A file whose syntax was damaged by copying (line numbers, no-break spaces,
 full-width braces) is refused.`,
 		Example: "  scp -r d1:/etc/keepalived d1; scp -r d2:/etc/keepalived d2\n  clusterctl import d1 d2 --out keepalived.conf",
 		RunE: func(_ *cobra.Command, args []string) error {
+			defer collectLess()()
 			src := &lint.Disk{In: c.In}
 			mains := map[string]string{}
 			var nodes []string

@@ -86,8 +86,10 @@ becomes an "except" field.`,
 // the file does not name it, the first director that it names.
 func renderAll(ctx context.Context, c *cli.Session, file input.Config, po config.PrintOptions, active bool) error {
 	as, unnamed := input.Director(ctx, c, "", file)
-	read := &config.Recorder{Source: file.Source}
-	_, _, names := config.LintTree(file.Main, read, config.Options{ConfigID: as})
+	if err := file.WithinLimits(c, as); err != nil {
+		return err
+	}
+	read, names := &config.Recorder{Source: file.Source}, file.Read(as).Names
 	if unnamed != nil {
 		as = cmp.Or(names...)
 	}
@@ -111,12 +113,15 @@ var instanceVariable = regexp.MustCompile(`\$\{?_INSTANCE\b`)
 // JSON, statements replaces that director's statements unless it is nil.
 func render(c *cli.Session, file input.Config, opt config.Options, po config.PrintOptions, active bool,
 	statements []config.Statement) error {
-	text, _ := config.Print(file.Main, file.Source, opt, po)
-	cfg, ds := config.Parse(file.Main, file.Source, opt)
+	text, err := expand(c, file, opt.ConfigID, po)
+	if err != nil {
+		return err
+	}
+	read := file.Read(opt.ConfigID)
+	cfg, ds := read.Config, read.Diagnostics()
 	if active && !po.ShowSecrets { // it was valid when pushed, so any error comes from a masked password
 		ds = slices.DeleteFunc(ds, func(d config.Diagnostic) bool { return d.Severity == config.Error })
 	}
-	var err error
 	if c.Output == "json" {
 		if !po.ShowSecrets {
 			cfg.Mask()
@@ -124,7 +129,7 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 		resolvedFor := "" // the director whose @ lines were applied to the statements, if any were
 		if statements == nil {
 			statements, _ = config.Statements(file.Main, file.Source, opt, po)
-			if _, _, named := config.LintTree(file.Main, file.Source, opt); len(named) > 0 {
+			if len(read.Names) > 0 {
 				resolvedFor = opt.ConfigID
 			}
 		}
@@ -142,6 +147,15 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 		input.ShowDiagnostics(c.Err, ds, file.Source)
 	}
 	return console.ExitCode(api.CodeInvalid.ExitCode())
+}
+
+// expand returns the text that a director reads, or refuses a file that exceeds a limit.
+func expand(c *cli.Session, file input.Config, director string, po config.PrintOptions) (string, error) {
+	if err := file.WithinLimits(c, director); err != nil {
+		return "", err
+	}
+	text, ds := config.Print(file.Main, file.Source, config.Options{ConfigID: director}, po)
+	return text, input.Refuse(c, ds.Oversized(), file.Source)
 }
 
 // renderJSON converts the output of -o json back to a keepalived.conf.

@@ -21,6 +21,58 @@ type Config struct {
 	Name   string // for messages
 	Main   string // the main file in Source
 	Source config.Source
+
+	parser   *config.Renderer
+	readings map[string]Reading // by director
+}
+
+// New returns the configuration whose main file is main in src.
+func New(name, main string, src config.Source) Config {
+	return Config{name, main, src, new(config.Renderer), map[string]Reading{}}
+}
+
+// Beside returns f, set up to reuse the services that it has in common with other. The positions in such
+// a service may be those of either file.
+func (f Config) Beside(other Config) Config {
+	f.parser = other.parser
+	return f
+}
+
+// Reading is what one director makes of a Config.
+type Reading struct {
+	Config *config.Config
+	found  config.Diagnostics
+	Names  []string // of the directors in @NAME lines
+}
+
+// Diagnostics returns a copy of the findings.
+func (r Reading) Diagnostics() config.Diagnostics { return slices.Clone(r.found) }
+
+// Read parses the configuration, once for each director.
+func (f Config) Read(director string) Reading {
+	r, known := f.readings[director]
+	if !known {
+		r.Config, r.found, r.Names = f.parser.Read(f.Main, f.Source, director)
+		f.readings[director] = r
+	}
+	return r
+}
+
+// WithinLimits refuses a file that a director can read only in part, because it exceeds a limit. A
+// generation was valid when it was pushed; its masked passwords may count as errors.
+func (f Config) WithinLimits(c *cli.Session, director string) error {
+	if _, stored := f.Source.(config.Files); stored {
+		return nil
+	}
+	return Refuse(c, f.Read(director).found.Exceeded(), f.Source)
+}
+
+// Refuse is Invalid for the errors about exceeded limits. It returns nil if there are none.
+func Refuse(c *cli.Session, exceeded config.Diagnostics, src config.Source) error {
+	if len(exceeded) == 0 {
+		return nil
+	}
+	return Invalid(c, exceeded, src, `the file exceeds a limit; "clusterctl check" lists all of its problems`)
 }
 
 // Generation fetches generation n, or the active one if n is 0.
@@ -28,7 +80,7 @@ func Generation(ctx context.Context, c *cli.Session, n int64) (Config, error) {
 	ctx, cl, done := c.Client(ctx, cli.DefaultTimeout)
 	defer done()
 	g, err := cl.Generation(ctx, n)
-	return Config{Name: fmt.Sprintf("generation %d", g.Number), Main: g.Main, Source: config.Files(g.Files)}, err
+	return New(fmt.Sprintf("generation %d", g.Number), g.Main, config.Files(g.Files)), err
 }
 
 // FileOrActive opens the file in args, or fetches the active generation if args is empty.
@@ -36,7 +88,7 @@ func FileOrActive(ctx context.Context, c *cli.Session, args []string) (Config, e
 	if len(args) > 0 {
 		src := &lint.Disk{In: c.In}
 		name, err := src.Open(args[0])
-		return Config{Name: name, Main: name, Source: src}, err
+		return New(name, name, src), err
 	}
 	return Generation(ctx, c, 0)
 }
@@ -56,8 +108,7 @@ func Director(ctx context.Context, c *cli.Session, node string, files ...Config)
 	}
 	var named []string
 	for _, f := range files {
-		_, _, ids := config.LintTree(f.Main, f.Source, config.Options{ConfigID: as})
-		named = append(named, ids...)
+		named = append(named, f.Read(as).Names...)
 	}
 	slices.Sort(named)
 	named = slices.Compact(named)
@@ -81,11 +132,11 @@ func Parse(ctx context.Context, c *cli.Session, args []string, node string) (cfg
 	if err != nil {
 		return nil, "", err
 	}
-	cfg, ds := config.Parse(from.Main, from.Source, config.Options{ConfigID: as})
-	if ds.HasErrors() {
-		return nil, "", Invalid(c, ds, from.Source, "")
+	r := from.Read(as)
+	if r.found.HasErrors() {
+		return nil, "", Invalid(c, r.found, from.Source, "")
 	}
-	return cfg, as, nil
+	return r.Config, as, nil
 }
 
 // Invalid reports the errors of a configuration, with source lines unless the output is JSON. The returned

@@ -3,7 +3,6 @@ package membercmd
 import (
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/console"
 	"quorate/internal/textfile"
+	"quorate/internal/userfile"
 )
 
 // etcdFlags describe how the directors reach an etcd.
@@ -56,7 +56,7 @@ func etcdAccess(c *cli.Session, e *etcdFlags) (*storage.EtcdAccess, error) {
 		if f.file == "" {
 			continue
 		}
-		b, err := os.ReadFile(f.file)
+		b, err := userfile.Credential.Read(f.file)
 		if err != nil {
 			return nil, console.Usagef("%s: %v", f.flag, err)
 		}

@@ -3,6 +3,7 @@ package membercmd
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"io"
 	"os"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/console"
 	"quorate/internal/textfile"
+	"quorate/internal/userfile"
 )
 
 // expiryLayout formats the time until which a token is valid.
@@ -38,16 +40,24 @@ func readJoinSecret(c *cli.Session, cmd *cobra.Command) (string, error) {
 	file := flag.Value.String()
 	if file == "-" {
 		if in, ok := c.In.(*os.File); !ok || !term.IsTerminal(int(in.Fd())) {
-			line, err := textfile.ReadLine(io.LimitReader(c.In, 16<<10))
-			if err != nil {
-				return "", console.Usagef("--%s: no join secret on standard input", secretFlag)
-			}
-			return line, nil
+			return readLine(c, "--"+secretFlag, "join secret")
 		}
 		file = "" // prompt without echo
 	}
 	secret, err := c.ReadSecret("join secret", "", "--"+secretFlag, file, false)
 	return secret.Text, err
+}
+
+// readLine reads a credential from standard input, for a command or a flag.
+func readLine(c *cli.Session, who, what string) (string, error) {
+	line, err := textfile.ReadLine(userfile.Credential.Limit(c.In))
+	switch {
+	case errors.As(err, new(userfile.TooLargeError)):
+		return "", console.Usagef("%s: standard input is %v", who, err)
+	case err != nil:
+		return "", console.Usagef("%s: no %s on standard input", who, what)
+	}
+	return line, nil
 }
 
 // readCredentials fills in the token or the secret of a join. token is the command's argument, if any.
@@ -65,9 +75,9 @@ func readCredentials(c *cli.Session, cmd *cobra.Command, token string, o *enroll
 		return err
 	case token == "" || token == "-":
 		console.Say(c.Err, "join token: ")
-		if token, err = textfile.ReadLine(io.LimitReader(c.In, 16<<10)); err != nil {
+		if token, err = readLine(c, "join", "token"); err != nil {
 			console.Say(c.Err, "\n") // ends the prompt's line
-			return console.Usagef("join: no token on standard input")
+			return err
 		}
 	}
 	o.Token = token

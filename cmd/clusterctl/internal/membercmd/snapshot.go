@@ -19,6 +19,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/config"
 	"quorate/internal/console"
+	"quorate/internal/userfile"
 )
 
 // snapshotTimeout is ample for a store of hundreds of megabytes.
@@ -146,7 +147,7 @@ func backupPassphrase(c *cli.Session, file string, isNew bool) (cli.Secret, erro
 
 // openBackup decrypts and verifies a whole backup.
 func openBackup(c *cli.Session, file, passFile string) (*backup.Backup, error) {
-	f, err := os.Open(file)
+	f, err := userfile.OpenPiped(file, nil)
 	if err != nil {
 		return nil, console.Usagef("%v", err)
 	}

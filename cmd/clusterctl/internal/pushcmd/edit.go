@@ -16,6 +16,7 @@ import (
 	"quorate/config"
 	"quorate/internal/console"
 	"quorate/internal/textfile"
+	"quorate/node/host/conffile"
 )
 
 func Edit(c *cli.Session) *cobra.Command {
@@ -87,7 +88,7 @@ func runEditor(ctx context.Context, c *cli.Session, text string) (path string, c
 			Message: fmt.Sprintf("the editor %s failed: %v", editor, err),
 			Hint:    "nothing was changed; your edits are saved in " + path}
 	}
-	now, err := os.ReadFile(path)
+	now, err := conffile.Source{}.ReadFile(path)
 	if err != nil || !sameText(textfile.Text(now), text) {
 		return path, err == nil, err
 	}

@@ -115,10 +115,15 @@ func maskedText(main string, files config.Files) string {
 
 // compare adds the changes for one director.
 func (p *plan) compare(node string, was, is *config.Config) {
+	index := make(map[diff.Change]int, len(p.Changes))
+	for i, e := range p.Changes {
+		index[e.Change] = i
+	}
 	for _, ch := range diff.Of(was, is) {
-		i := slices.IndexFunc(p.Changes, func(e effect) bool { return e.Change == ch })
-		if i < 0 {
+		i, known := index[ch]
+		if !known {
 			i = len(p.Changes)
+			index[ch] = i
 			p.Changes = append(p.Changes, effect{Change: ch})
 		}
 		p.Changes[i].Nodes = append(p.Changes[i].Nodes, node)
