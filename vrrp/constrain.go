@@ -48,6 +48,9 @@ type YieldTo struct {
 	Master   netip.Addr
 	Priority uint8
 	Evidence string // how the caller knows of that MASTER
+	// Waiting says that the other router is not MASTER yet. A last advert would end its wait if it does
+	// not preempt.
+	Waiting bool
 }
 
 // ExtendTimer restarts the master-down timer as if an advert of Master had arrived Age ago. If Master
@@ -115,7 +118,7 @@ func (d YieldTo) apply(i *Instance) {
 	if !i.Outranks(d.Master, d.Priority) {
 		return
 	}
-	if i.cfg.HigherPrioSendAdvert {
+	if i.cfg.HigherPrioSendAdvert && !d.Waiting {
 		i.sendAdvert()
 	}
 	i.masterPrio = d.Priority

@@ -94,7 +94,7 @@ func (i *Instance) translate(ev Event) Constrain {
 			c.Directive = Claim{ReasonCutOff, e.Why}
 		}
 	case Outranked:
-		c.Directive = YieldTo{e.By, e.Priority, e.How}
+		c.Directive = YieldTo{Master: e.By, Priority: e.Priority, Evidence: e.How}
 	case Vouched:
 		c.Directive = ExtendTimer{e.Owner, e.Age, e.How}
 	case Silent:

@@ -161,7 +161,7 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	switch {
 	case i.rx.Priority == PriorityStop:
 		i.backupHearsStop(src)
-	case good || i.cfg.NoPreempt || i.preemptDelayed() || i.spares(src):
+	case good || !i.pending.ordered() && (i.cfg.NoPreempt || i.preemptDelayed() || i.spares(src)):
 		if good {
 			i.backup.preemptAt.clear()
 			i.backup.spared = netip.Addr{}

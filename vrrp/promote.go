@@ -18,6 +18,11 @@ func (c *pendingClaim) preempts() bool {
 	return c.reason == ReasonPreempt || c.reason == ReasonOrder || c.reason == ReasonCutOff
 }
 
+// ordered reports whether a Claim is waiting. It outlasts the adverts of the MASTER that it replaces.
+func (c *pendingClaim) ordered() bool {
+	return c.on && (c.reason == ReasonOrder || c.reason == ReasonCutOff)
+}
+
 // Wants reports whether a BACKUP is due to take over but has to wait.
 func (i *Instance) Wants() bool { return i.state == Backup && i.pending.on }
 
@@ -33,7 +38,7 @@ func (i *Instance) claim(r Reason, detail string) {
 	if i.promote() {
 		return
 	}
-	if first.on && i.delivery.failure == "" {
+	if first.on && i.delivery.failure == "" && !i.pending.ordered() {
 		i.pending = first // report what began the wait
 	}
 	i.armDown()

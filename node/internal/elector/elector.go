@@ -168,6 +168,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.applyOverrides()
 	case event.Shutdown:
 		e.shutdown()
+		e.wantLeases() // none, so that a successor need not wait for their end
 		return
 	}
 	_, advertsRead := ev.(event.Tick)

@@ -43,6 +43,9 @@ func (e *Elector) setLeases(l event.Leases) {
 			i.own.lease.grace = e.now + leaseGrace
 		}
 	}
+	for _, i := range e.instances { // a renewal that comes late must not wait for the next advert
+		e.leaseFence.changed = e.leaseFence.changed || i.fence.armed && i.fence.until == e.leases.Until
+	}
 	e.leases.Leases, e.leases.unsaved = l, true
 	e.endLeaseWait()
 }
@@ -136,7 +139,8 @@ func (e *Elector) wantLeases() {
 	}
 	for _, i := range e.instances {
 		waits, l := i.m.Wants(), &i.own.lease
-		adopts := !i.started && (i.start.inherited || e.now < i.start.inheritUntil) // it may still become master
+		// One that has not started may still do so as master.
+		adopts := !i.started && !e.stopped && (i.start.inherited || e.now < i.start.inheritUntil)
 		if !i.leased() || !waits && !adopts && i.m.State() != vrrp.Master {
 			l.since, l.waits = math.MaxUint64, 0
 			continue

@@ -172,11 +172,11 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 			return vrrp.ExtendTimer{Master: f.Sender, Evidence: f.Evidence}
 		}
 	case peers.BetterMaster:
-		return vrrp.YieldTo(f)
+		return vrrp.YieldTo{Master: f.Master, Priority: f.Priority, Evidence: f.Evidence}
 	case peers.LeaseRequested:
 		// At equal priority the holder stays, and the other director follows its next advert.
 		if in.Settings.Leased && f.Priority > in.Router.Priority {
-			return vrrp.YieldTo{Master: f.Source, Priority: f.Priority,
+			return vrrp.YieldTo{Master: f.Source, Priority: f.Priority, Waiting: true,
 				Evidence: f.Member + " wants to preempt, and has asked for the VIP's lease"}
 		}
 	case peers.SendFailed:

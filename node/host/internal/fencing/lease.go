@@ -77,7 +77,7 @@ func (f *Fencer) SetLeases(a node.Fence) {
 			silent = append(silent, h.Addr)
 			delete(l.held, h.Addr)
 			l.released[h.Addr] = true
-		case was.until != h.Until:
+		case was.until != h.Until || now+f.lifetime(h.Until-now) > was.ends: // a lifetime is rounded down
 			due[h.Until] = append(due[h.Until], h.Addr)
 			if was.ends > 0 {
 				l.used.Add(now, maxLifetime-(was.ends-now))
