@@ -89,7 +89,7 @@ const (
 )
 
 // ServiceTracks returns the track_service lines of each instance. An instance whose announced VIPs are of one
-// address family tracks only that family's BGP sessions.
+// address family tracks only that family's BGP sessions, unless its sync group has both.
 func ServiceTracks(c *config.Config) map[string][]config.Track {
 	type families struct{ v4, v6 bool }
 	var all families
@@ -98,6 +98,15 @@ func ServiceTracks(c *config.Config) map[string][]config.Track {
 		f := of[r.Instance]
 		of[r.Instance] = families{f.v4 || r.VIP.Is4(), f.v6 || r.VIP.Is6()}
 		all = families{all.v4 || r.VIP.Is4(), all.v6 || r.VIP.Is6()}
+	}
+	for _, g := range c.SyncGroups { // a group moves only if the priority of every member drops
+		var both families
+		for _, m := range g.Members {
+			both = families{both.v4 || of[m.V].v4, both.v6 || of[m.V].v6}
+		}
+		for _, m := range g.Members {
+			of[m.V] = both
+		}
 	}
 	split := all.v4 && all.v6 &&
 		!slices.ContainsFunc(c.ServerGroups, func(g *config.ServerGroup) bool { return g.Name == config.TrackBGP })
