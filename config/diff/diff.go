@@ -43,7 +43,7 @@ func Of(from, to *config.Config) []Change {
 	d := &differ{owner: map[netip.Addr]string{}, active: to.Cluster.ActiveVIPs()}
 	for _, i := range to.Instances {
 		for _, a := range i.Addresses() {
-			d.owner[a.Prefix.Addr()] = "vrrp_instance " + i.Name
+			d.owner[zoned(i, a)] = "vrrp_instance " + i.Name
 		}
 	}
 	d.fields("global", "global_defs", reflect.ValueOf(from.Global), reflect.ValueOf(to.Global), nil)
@@ -313,7 +313,7 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 		d.add(Change{Op: "remove", Kind: "instance", Object: name})
 		for _, a := range from.Addresses() {
 			d.add(Change{Op: "remove", Kind: "vip", Object: name + ", " + a.Prefix.Addr().String(),
-				Effect: d.gone(a.Prefix.Addr())})
+				Effect: d.gone(zoned(from, a))})
 		}
 		return
 	}
@@ -339,34 +339,7 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 		}
 		return ""
 	}, "VIPs", "ExcludedVIPs")
-	old, now := append(slices.Clone(from.VIPs), from.ExcludedVIPs...),
-		append(slices.Clone(to.VIPs), to.ExcludedVIPs...)
-	find := func(list []config.Address, a netip.Addr) *config.Address {
-		for i := range list {
-			if list[i].Prefix.Addr() == a {
-				return &list[i]
-			}
-		}
-		return nil
-	}
-	for _, a := range old {
-		object := name + ", " + a.Prefix.Addr().String()
-		b := find(now, a.Prefix.Addr())
-		switch {
-		case b == nil:
-			d.add(Change{Op: "remove", Kind: "vip", Object: object, Effect: d.gone(a.Prefix.Addr())})
-		case show(reflect.ValueOf(a)) != show(reflect.ValueOf(*b)):
-			d.add(Change{Op: "change", Kind: "vip", Object: object, From: show(reflect.ValueOf(a)),
-				To: show(reflect.ValueOf(*b)), Field: "virtual_ipaddress",
-				Effect: "the owner removes the VIP and adds it again"})
-		}
-	}
-	for _, a := range now {
-		if find(old, a.Prefix.Addr()) == nil {
-			d.add(Change{Op: "add", Kind: "vip", Object: name + ", " + a.Prefix.Addr().String(),
-				To: show(reflect.ValueOf(a))})
-		}
-	}
+	d.vips(name, from, to)
 }
 
 func (d *differ) service(name string, from, to *config.VirtualServer) {
