@@ -152,7 +152,7 @@ func (s *combinedSite) losePower(*rand.Rand) {
 func (s *combinedSite) push() {
 	path := s.writeFile()
 	if clustered(s.combination) {
-		s.ctl(s.operator(), "push", path)
+		s.ctl(s.operator(), "push", path, "--if-rev", fmt.Sprint(s.status(s.operator()).Generation))
 		return
 	}
 	for _, d := range s.running() {
@@ -212,7 +212,6 @@ func (s *combinedSite) changeLocally(r *rand.Rand) {
 		func() { s.ctl(d, "push", "--local", s.write("local.conf", s.render(next)+localService)) })
 	s.judge.step("local "+end, promise{}, func() { s.ctl(d, "local", end, "--yes") })
 	if end == "adopt" {
-		s.file.revision += 4
 		s.judge.step("push without the adopted change", promise{}, s.push)
 	}
 }

@@ -37,6 +37,9 @@ const (
 	// labSlack is added to each outage of the manual: the rounding of its figures, and the time that daemons
 	// which share a CPU need to react.
 	labSlack = time.Second
+	// changeOver is for how long SYNs may need repeating when a VIP moves without a fault: the old owner lets go
+	// at the new owner's first advert, which precedes its announcement. All those requests must be served.
+	changeOver = 500 * time.Millisecond
 	// siteSettles is how long a site may take to serve all clients and to say so.
 	siteSettles = 90 * time.Second
 )
@@ -147,6 +150,8 @@ func (j *siteJudge) await(what string, check func() error) {
 	})
 	if err != nil {
 		j.broken = true
+		routes, _ := j.lab.Host("gw").Command(j.ctx, "sh", "-c", "ip route; ip -6 route; ip neighbour").CombinedOutput()
+		defer j.Logf("the router has:\n%s\nstatus: %v", routes, j.tryCtl(j.operator(), "status"))
 		j.Fatalf("after %q: %v", j.name, err)
 	}
 }
@@ -163,7 +168,8 @@ func (j *siteJudge) settled(p promise, before map[siteVIP]string) (map[siteVIP]s
 	for _, v := range j.vips() {
 		seen := lab.Summarize(j.loads[v].Since(recent), j.interval)
 		if seen.Lost > 0 || seen.Sent < 6 {
-			return nil, fmt.Errorf("%v: %d recent requests were served; last error: %v", v.addr, seen.Sent-seen.Lost, seen.LastError)
+			return nil, fmt.Errorf("%v: %d recent requests were served; last error: %v", v.addr, seen.Sent-seen.Lost,
+				lab.Summarize(j.loads[v].Since(j.since), j.interval).LastError)
 		}
 		if v.instance == "" {
 			continue
@@ -246,7 +252,8 @@ func (j *siteJudge) judgeRequests(v siteVIP, p promise, moved bool, end time.Tim
 	outage := seen.LastLost.Sub(seen.FirstLost) + j.interval
 	text := fmt.Sprintf("%v lost %d of %d requests in %v from %s (%v)", v.addr, seen.Lost, seen.Sent,
 		outage.Round(time.Millisecond), seen.FirstLost.Format("15:04:05.000"), seen.LastError)
-	if p.outage == 0 || outage > p.outage+labSlack+seen.Pause {
+	failed := slices.ContainsFunc(requests, func(e lab.Exchange) bool { return e.Err != nil && !errors.Is(e.Err, lab.ErrSYNLost) })
+	if p.outage == 0 && (failed || !moved || outage > changeOver+seen.Pause) || outage > p.outage+labSlack+seen.Pause {
 		j.violated("%s; the manual allows %v", text, p.outage)
 	} else if p.outage != siteSettles {
 		j.Logf("    %s, within %v", text, p.outage)

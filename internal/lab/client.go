@@ -32,7 +32,7 @@ type Client struct {
 
 // The failures of a Strict request whose handshake succeeded.
 var (
-	ErrSYNLost = errors.New("the first SYN got no answer")
+	ErrSYNLost = errors.New("served only after the SYN was repeated")
 	ErrBroken  = errors.New("the connection broke")
 )
 
@@ -43,10 +43,11 @@ func (c Client) ask(ctx context.Context, turn int) Exchange {
 	e := Exchange{Sent: time.Now()}
 	var conn *Conn
 	if conn, e.Err = c.dial(ctx, turn); e.Err == nil {
-		if c.Strict && retransmitted(conn.conn) {
-			e.Err = ErrSYNLost
-		} else if e.Server, e.Err = conn.request(e.Sent.Add(conn.timeout), true); c.Strict && e.Err != nil {
+		late := c.Strict && retransmitted(conn.conn)
+		if e.Server, e.Err = conn.request(e.Sent.Add(conn.timeout), true); c.Strict && e.Err != nil {
 			e.Err = fmt.Errorf("%w: %w", ErrBroken, e.Err)
+		} else if late {
+			e.Err = ErrSYNLost
 		}
 		_ = conn.Close()
 	}
