@@ -362,7 +362,7 @@ func (o *operator) findServers() {
 		last := v.RealServers[len(v.RealServers)-1]
 		if k := slices.IndexFunc(last.Checks,
 			func(c *config.Check) bool { return !sim.OverTCP(c.Kind) }); k >= 0 {
-			o.unserved = last.Checks[k].Kind + " is not simulated"
+			o.unserved = "server faults are not simulated with " + last.Checks[k].Kind
 			continue
 		}
 		if i := slices.Index(o.servers, last.Addr.V); i >= 0 {

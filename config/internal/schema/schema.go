@@ -160,6 +160,7 @@ var extensions = map[string][2]string{
 	"password":        {"secret", "none"},
 
 	"notify_script_timeout": {"secs/0 0 86400", "0 (no limit)"},
+	"notify_in_order":       {"flag", "off"},
 
 	"local_as":         {"int 1 4294967294", "none"},
 	"router_id":        {"ip", "derived from the host's address"},

@@ -457,4 +457,3 @@ func CheckTime(c *config.Check) time.Duration {
 	round := time.Duration(c.Retry.V+1) * (c.ConnectTimeout.V + c.DelayBeforeRetry.V)
 	return max(c.DelayLoop.V, c.Warmup.V) + c.DelayLoop.V + 2*round + c.ConnectTimeout.V + time.Second
 }
-
