@@ -74,6 +74,7 @@ const (
 	EventHostRecovered      = event.EventHostRecovered
 	EventHostRepaired       = event.EventHostRepaired
 	EventHostUncleanStop    = event.EventHostUncleanStop
+	EventHostUpgraded       = event.EventHostUpgraded
 	EventIPVSDrift          = event.EventIPVSDrift
 	EventIPVSError          = event.EventIPVSError
 	EventIPVSLeft           = event.EventIPVSLeft

@@ -277,6 +277,9 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 	if t.Reason == "order" {
 		return &t
 	}
+	if upgrade := p.upgradeAt(t, left, old); upgrade != nil {
+		return upgrade
+	}
 	if left != nil && !outranked(*left) {
 		if b := beginning(es, *left); !outranked(*b) { // else another instance of its group was
 			return b // it gave up by itself
@@ -545,6 +548,8 @@ func Sentence(e node.Entry) string {
 		return "was renamed from " + was
 	case node.EventWorkerDied:
 		return with("the " + e.Instance + " worker died")
+	case node.EventHostUpgraded:
+		return e.Detail
 	case node.EventVRRPDeaf:
 		return with("adverts from the owner were not received")
 	case node.EventVRRPSilent:

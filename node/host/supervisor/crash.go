@@ -32,6 +32,12 @@ const envInherits = "QUORATE_INHERITS"
 // envDied tells a worker how the one before it ended, for the journal.
 const envDied = "QUORATE_DIED"
 
+// envUpgraded tells a worker that an upgrade ended its predecessor.
+const envUpgraded = "QUORATE_UPGRADED"
+
+// AfterUpgrade reports whether an upgrade ended this worker's predecessor.
+func AfterUpgrade() bool { return os.Getenv(envUpgraded) != "" }
+
 // envCrashes tells a worker how many of its predecessors have crashed in a row.
 const envCrashes = "QUORATE_CRASHES"
 
@@ -165,6 +171,9 @@ func (w *watchdog) inheritance(c *child) (env []string) {
 	}
 	if slices.ContainsFunc(w.children, (*child).dormant) {
 		env = append(env, envUnobserved+"=1")
+	}
+	if w.Upgraded && c.started.IsZero() {
+		env = append(env, envUpgraded+"=1")
 	}
 	if c.died != "" {
 		env = append(env, envDied+"="+c.died)

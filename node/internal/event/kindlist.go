@@ -39,6 +39,7 @@ func Kinds() []EventKind {
 		"host.recovered",
 		"host.repaired",
 		"host.unclean-stop",
+		"host.upgraded",
 		"ipvs.drift",
 		"ipvs.error",
 		"ipvs.left",

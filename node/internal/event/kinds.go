@@ -29,8 +29,8 @@ const (
 	EventBFDDown EventKind = "bfd.down"
 	// A bfd_instance is up.
 	EventBFDUp EventKind = "bfd.up"
-	// A health check is skipped: its script cannot be started, or the script policy forbids its target address
-	// or TLS files.
+	// A health check is skipped: its script cannot be started, its source address, port or interface is missing, or the
+	// script policy forbids its target address or TLS files.
 	EventCheckDisabled EventKind = "check.disabled"
 	// A real server failed its health check.
 	EventCheckDown EventKind = "check.down"
@@ -88,6 +88,8 @@ const (
 	EventHostRepaired EventKind = "host.repaired"
 	// The previous run of clusterd did not stop cleanly: it was killed, or the host crashed.
 	EventHostUncleanStop EventKind = "host.unclean-stop"
+	// clusterd was upgraded in place while this host held VIPs.
+	EventHostUpgraded EventKind = "host.upgraded"
 	// The IPVS table was changed outside clusterd and has been restored.
 	EventIPVSDrift EventKind = "ipvs.drift"
 	// The IPVS table cannot be read or written.

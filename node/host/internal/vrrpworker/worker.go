@@ -133,6 +133,12 @@ func (w *worker) recover() {
 	if len(found.Held) > 0 {
 		w.cfg.Log.Info("a previous worker held VIPs", "addresses", len(found.Held), "silent",
 			clock.Instant()-found.Alive)
+		if gap := (clock.Instant() - found.Alive).Round(10 * time.Millisecond); supervisor.AfterUpgrade() {
+			w.loop.Do(func() {
+				w.report.Event(node.Entry{Event: node.EventHostUpgraded,
+					Detail: "clusterd was upgraded in place, and sent no adverts for " + gap.String()})
+			})
+		}
 		w.files.Adopted = true
 		found.Unfinished = notify.RecoverUnfinished(w.cfg.RunDir)
 	}
