@@ -53,11 +53,11 @@ type siteJudge struct {
 	loads    map[siteVIP]*lab.Load
 	held     map[siteVIP]lab.Conns
 	owner    map[siteVIP]string
-	since    time.Time // the end of the last step
-	notified int       // lines of the notify log until then
-	name string // of the current step
-	logged map[string]int // the size of each director's log before it
-	broken bool // it has broken a promise
+	since    time.Time      // the end of the last step
+	notified int            // lines of the notify log until then
+	name     string         // of the current step
+	logged   map[string]int // the size of each director's log before it
+	broken   bool           // it has broken a promise
 }
 
 func (s *combinedSite) client(v siteVIP) lab.Client {

@@ -3,10 +3,8 @@ package push
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"quorate/agent/rules"
-	"quorate/api"
 	"quorate/cluster"
 )
 
@@ -28,31 +26,5 @@ func (p *push) neededSchema() (version int, feature string) {
 // An older member could neither store a large generation nor run one with a new keyword.
 func (p *push) raiseSchema(ctx context.Context) error {
 	need, feature := p.neededSchema()
-	kv, _ := cluster.LocalKey(p.st, rules.KeyVersion)
-	if rules.VersionOf(kv) >= need {
-		return nil
-	}
-	supports := map[string]bool{}
-	for _, r := range p.Fleet.Reports(ctx) {
-		supports[r.Member.Name] = r.Status != nil && rules.VersionOfMember(r.Status) >= need
-	}
-	var others []string
-	for _, m := range p.st.Status().Members {
-		if !supports[m.Name] {
-			others = append(others, m.Name)
-		}
-	}
-	if len(others) > 0 {
-		return api.Errorf(api.CodeConflict, "every member must support %s, "+
-			"but these members are down or too old: %s", feature, strings.Join(others, ", ")).
-			WithHint("nothing was changed; start or upgrade these members and retry")
-	}
-	if p.req.DryRun {
-		return nil
-	}
-	// If the comparison fails, another member has changed the version. The rules judge the commit.
-	if _, err := p.st.Txn(ctx, cluster.CompareAndSwap(rules.KeyVersion, kv.ModRev, need)); err != nil {
-		return nothingChanged(err)
-	}
-	return nil
+	return p.RaiseSchema(ctx, p.st, need, feature, p.req.DryRun)
 }
