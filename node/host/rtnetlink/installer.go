@@ -258,6 +258,7 @@ func (q *Installer) run() {
 	for {
 		q.remember()
 		q.makeVMACs()
+		q.tellReports()
 		q.guard()
 		ops := q.nextOps()
 		q.apply(ops)

@@ -20,8 +20,9 @@ import (
 // vmacs makes virtual interfaces and removes them. It keeps no list: an alias says which are ours,
 // so that a worker that was killed leaves none behind.
 type vmacs struct {
-	known bool // what is on the host was looked at
-	made  []node.VMAC
+	known   bool // what is on the host was looked at
+	reports reportFilters
+	made    []node.VMAC
 }
 
 // vmacAlias begins the alias (ip-link(8)) of what was made here.
@@ -39,9 +40,9 @@ type VMACResult struct {
 // Make makes those that are missing.
 func (v *vmacs) Make(want []node.VMAC, out func(VMACResult)) {
 	for _, w := range want {
-		err := makeVMAC(w)
+		err := makeVMAC(w, &v.reports)
 		if errors.Is(err, unix.EADDRINUSE) && removeRivals(want, w) == nil {
-			err = makeVMAC(w)
+			err = makeVMAC(w, &v.reports)
 		}
 		if err == nil && !slices.Contains(v.made, w) {
 			v.made = append(v.made, w)
@@ -121,7 +122,7 @@ func (v *vmacs) Keep(want []node.VMAC) error {
 }
 
 // makeVMAC makes an interface, or brings one that is there already to what it is to be.
-func makeVMAC(v node.VMAC) error {
+func makeVMAC(v node.VMAC, reports *reportFilters) error {
 	fail := func(err error) error {
 		return fmt.Errorf("virtual interface %s on %s: %w", v.Name, v.Parent, err)
 	}
@@ -167,6 +168,7 @@ func makeVMAC(v node.VMAC) error {
 			return fail(err)
 		}
 	}
+	reports.attach(is, parent) // before the interface is up
 	moved, err := followVRF(is, parent)
 	if err == nil && !moved && ours && is.Attrs().RawFlags&unix.IFF_UP != 0 {
 		return nil

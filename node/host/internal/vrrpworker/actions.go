@@ -98,6 +98,8 @@ func (w *worker) Input(v any) {
 	switch v := v.(type) {
 	case rtnetlink.VMACResult:
 		w.vmacDone(v)
+	case rtnetlink.ReportsResult:
+		w.reportsChanged(v)
 	case rtnetlink.LinkNews:
 		w.linkChanged(v)
 	case rtnetlink.PathsChanged:

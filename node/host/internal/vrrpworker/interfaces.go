@@ -118,6 +118,7 @@ func (w *worker) linkChanged(v rtnetlink.LinkNews) {
 	}
 	w.syncSockets(i)
 	w.followVRF(i.name)
+	w.followParentMAC(was, v.Link)
 	w.peers.setVRF(i.name, v.VRF != 0)
 	w.loop.Step(v.Link)
 	w.pathsChanged()
