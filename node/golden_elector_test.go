@@ -119,6 +119,9 @@ func (d *director) electorVerb(c *command) bool {
 			VRID: uint8(c.number("vrid", 51)), Version: 2, Priority: uint8(c.number("prio", 100)),
 			Interval: time.Second,
 			Packets:  1}
+		if c.HasArg("virtual") {
+			h.MAC = [6]byte{0, 0, 0x5e, 0, 1, 51}
+		}
 		for _, v := range strings.Split(c.arg("vips", "192.168.2.240"), ",") {
 			h.VIPs = append(h.VIPs, netip.MustParseAddr(v))
 		}

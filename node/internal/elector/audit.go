@@ -246,7 +246,8 @@ func (e *Elector) probeSegment(q event.PeerQuery) {
 			i.first() == q.Addr && e.now-i.observer.probedAt >= probePause &&
 			e.links[i.cfg.Interface.V] != nil && e.links[i.cfg.Interface.V].up() {
 			i.observer.probedAt = e.now
-			e.emit(event.AskSegment{Interface: i.dev(i.cfg.VIPs[0]), Addr: q.Addr})
+			// A probe from the virtual MAC address would make the switch send the clients here.
+			e.emit(event.AskSegment{Interface: e.parent(i.dev(i.cfg.VIPs[0])), Addr: q.Addr})
 		}
 	}
 }

@@ -313,7 +313,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		}
 		e.leaseFence.stale = e.leaseFence.stale || i.fence.armed
 		i.sentAdvert(e)
-		e.emit(event.SendAdvert{Interface: i.cfg.Interface.V, Packet: a.Packet, MAC: i.transmitMAC()})
+		e.emit(event.SendAdvert{Interface: i.cfg.Interface.V, Packet: a.Packet, MAC: i.advertMAC(a.Packet)})
 		i.suppressForeign(e) // also after priority 0, or a foreign router would take over
 		if a.Packet.Proto == vrrp.ProtocolAH {
 			i.noteSequence(e)

@@ -108,7 +108,8 @@ func (e *Elector) heard(ev event.Heard) {
 	key := sender{vridKey{ev.Interface, ev.VRID, ev.Src.Is6()}, ev.Src}
 	r := e.routers.row(e.now, key)
 	before, again := r.last, r.known
-	changed := r.known && r.MAC != ev.MAC
+	// A router with a virtual MAC address also uses its own, see advertMAC.
+	changed := r.known && r.MAC != ev.MAC && e.isVirtualMAC(key.vridKey, r.MAC) == e.isVirtualMAC(key.vridKey, ev.MAC)
 	was := r.MAC
 	r.Heard, r.known, r.last = ev, true, e.now
 	r.VIPs = slices.Clone(ev.VIPs)

@@ -11,6 +11,7 @@ import (
 	"quorate/config"
 	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
+	"quorate/vrrp"
 )
 
 // vmacNames are the virtual interfaces of one instance.
@@ -133,6 +134,23 @@ func (i *instance) transmitMAC() [6]byte {
 		return [6]byte{}
 	}
 	return i.virtualMAC()
+}
+
+// advertMAC is transmitMAC for one advert. The last advert of an owner that yields follows the new
+// owner's first. From the virtual MAC address, it would make the switch send the clients back here.
+func (i *instance) advertMAC(p vrrp.Packet) [6]byte {
+	if prio, _ := p.Priority(); prio != vrrp.PriorityStop && i.m.State() != vrrp.Master {
+		return [6]byte{}
+	}
+	return i.transmitMAC()
+}
+
+// isVirtualMAC reports whether a MAC address belongs to a virtual router rather than to a host.
+func (e *Elector) isVirtualMAC(key vridKey, mac [6]byte) bool {
+	if i := e.index.byVRID[key]; i != nil && mac == i.virtualMAC() {
+		return true
+	}
+	return [4]byte(mac[:]) == [4]byte{0, 0, 0x5e, 0} && (mac[4] == 1 || mac[4] == 2)
 }
 
 // configureVMACs tells the driver if the virtual interfaces have changed.
