@@ -194,7 +194,8 @@ func (s *combinedSite) addRouter() {
 	for _, d := range []string{"d1", "d2", "d3", "d4"} {
 		for _, v := range s.routedFamilies() {
 			s.sessions = append(s.sessions, lanAddress(d, v.addr))
-			o.Neighbors = append(o.Neighbors, routerlab.Neighbor{Addr: lanAddress(d, v.addr), AS: 65010, BFD: true})
+			o.Neighbors = append(o.Neighbors, routerlab.Neighbor{Addr: lanAddress(d, v.addr), AS: 65010, BFD: true,
+				OwnFamily: true})
 		}
 	}
 	s.router, err = routerlab.Start(s.ctx, routerlab.On(s.lab.Host("gw")), o)

@@ -43,7 +43,8 @@ func (c Client) ask(ctx context.Context, turn int) Exchange {
 	e := Exchange{Sent: time.Now()}
 	var conn *Conn
 	if conn, e.Err = c.dial(ctx, turn); e.Err == nil {
-		late := c.Strict && retransmitted(conn.conn)
+		// A quicker repetition follows a reset: the server still had a socket for the same port.
+		late := c.Strict && time.Since(e.Sent) >= 900*time.Millisecond && retransmitted(conn.conn)
 		if e.Server, e.Err = conn.request(e.Sent.Add(conn.timeout), true); c.Strict && e.Err != nil {
 			e.Err = fmt.Errorf("%w: %w", ErrBroken, e.Err)
 		} else if late {
