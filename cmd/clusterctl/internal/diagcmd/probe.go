@@ -73,7 +73,7 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 			if file != "" {
 				policy = nil
 			}
-			run, end := host.Prober(cfg.Global, policy)
+			run, end := host.ProberFor(cfg, policy)
 			defer end()
 			probeAll(cmd.Context(), list, run)
 			if file == "" && cfg.Global.SharedChecks.V > 0 {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -41,6 +42,7 @@ type prober struct {
 	next    []probe.Attempt // plain checks of the current step
 	slots   chan struct{}   // a semaphore for all other checks
 	twins   twins
+	sources *probe.Sources
 }
 
 func newProber(l *loop.Loop, scripts *notify.Scripts, policy *scriptpolicy.Policy) (*prober, error) {
@@ -54,11 +56,15 @@ func newProber(l *loop.Loop, scripts *notify.Scripts, policy *scriptpolicy.Polic
 }
 
 func (p *prober) start(a node.RunProbe) {
-	switch {
-	case p.twins.joins(a):
-	case isPlain(a.Check.For(a.Server)):
+	if p.twins.joins(a) {
+		return
+	}
+	if p.sources != nil {
+		a.Check, a.Server = p.sources.Apply(a.Check.For(a.Server)), netip.Addr{}
+	}
+	if isPlain(a.Check.For(a.Server)) {
 		p.next = append(p.next, probe.Attempt{ID: string(a.ID), Check: a.Check, Server: a.Server})
-	default:
+	} else {
 		go p.run(a)
 	}
 }

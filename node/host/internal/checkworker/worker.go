@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/node"
 	"quorate/node/host/bfd"
@@ -148,6 +149,7 @@ func (w *worker) Configure(c *config.Config) {
 	global.Script = nil // started by the vrrp worker
 	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.Checker.V, w.mib, keepalived.MIBCheck)
 	w.notifiers.Configure(c, w.cfg.Generations != nil, global, c.Global.LVSNotifyFifo)
+	w.prober.sources = probe.NewSources(c)
 	w.watchVIPs(c)
 	w.path.configure(c)
 	w.configureBGP(c)
