@@ -3,6 +3,7 @@ package netnstests
 import (
 	"bytes"
 	"flag"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -41,18 +42,24 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 	}
 	defer lent.Put(g)
 	var out bytes.Buffer
+	stdout := io.Writer(&out)
+	if os.Getenv(keepEnv) != "" { // for somebody who is watching
+		stdout = io.MultiWriter(&out, t.Output())
+	}
 	argv := []string{testenv.GuestBinary(t), "-test.run=^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$",
 		"-test.v", "-test.timeout=" + limit.String()}
 	if f := flag.Lookup("rewrite"); f != nil && f.Value.String() == "true" { // golden files
 		argv = append(argv, "-rewrite")
 	}
 	code, err := g.Run(t.Context(), uml.Job{
-		Argv: argv, Env: env, Timeout: limit + 10*time.Second, Stdout: &out,
+		Argv: argv, Env: env, Timeout: limit + 10*time.Second, Stdout: stdout,
 	})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	t.Logf("in the guest:\n%s", out.String())
+	if os.Getenv(keepEnv) == "" {
+		t.Logf("in the guest:\n%s", out.String())
+	}
 	// A test that does not exist there, or is skipped, ends with status 0 too.
 	if code != 0 || !strings.Contains(out.String(), "--- PASS: "+t.Name()+" ") {
 		t.Errorf("exit status %d", code)

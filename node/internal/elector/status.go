@@ -82,6 +82,11 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
 		Transitions: slices.Clone(i.moves), SplitBrain: i.splitBrain.finished(e.now),
 	}
+	if i.m.State() == vrrp.Fault { // the fault that began it may have ended
+		if f := i.m.Faults(); len(f) > 0 {
+			s.Reason, s.Detail = f[0].Reason.String(), f[0].Detail
+		}
+	}
 	if i.m.State() == vrrp.Master {
 		s.Master = i.source
 	} else if s.Peer = slices.Contains(e.cluster().Peers, s.Master); i.otherHoldsVIPs(e) {
