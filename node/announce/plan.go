@@ -27,6 +27,11 @@ type Neighbor struct {
 	Source   netip.Addr     `json:"source,omitzero"`
 	Password []byte         `json:"password,omitempty"`
 	Multihop int            `json:"multihop,omitempty"`
+	// Local is the address to connect from, and OtherFamily has the possible next hops for the other address
+	// family, best first. The checker worker chooses them, because a plan has no room for all configured VIPs.
+	// Without Local, the bgp worker chooses.
+	Local       netip.Addr   `json:"local,omitzero"`
+	OtherFamily []netip.Addr `json:"other_family,omitempty"`
 }
 
 // NewPlan combines a bgp block, which may be nil, with the routes of an Apply.

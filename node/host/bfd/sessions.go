@@ -30,6 +30,10 @@ import (
 // is held while sockets are read, so that no packet can lie between a socket and the machine when
 // that is about to believe in a silence.
 type Sessions struct {
+	// Source chooses the source address of a session without source_ip. If it is nil, the kernel does. Set it
+	// before Run.
+	Source func(neighbor netip.Addr) (netip.Addr, error)
+
 	tell    func(node.BFDSession)
 	publish func(map[string]int) // what is to be read on Board; nil: nothing
 	trouble func(key string, err error)
@@ -391,7 +395,7 @@ func (s *Sessions) send(a bfd.Send) {
 		if s.listeners[listenerOf(b)] == nil {
 			return
 		}
-		if c, err = dial(b); err == nil {
+		if c, err = s.dial(b); err == nil {
 			s.senders[a.Session] = c
 		}
 	}
@@ -409,7 +413,13 @@ func (s *Sessions) send(a bfd.Send) {
 
 // dial opens the socket from which a session sends. It is connected, so that its source address
 // stays the same when this host gets others.
-func dial(b *config.BFD) (c *net.UDPConn, err error) {
+func (s *Sessions) dial(b *config.BFD) (c *net.UDPConn, err error) {
+	source := b.Source.V
+	if !source.IsValid() && s.Source != nil {
+		if source, err = s.Source(b.Neighbor.V); err != nil {
+			return nil, err
+		}
+	}
 	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
 		level, ttl, class := unix.IPPROTO_IP, unix.IP_TTL, unix.IP_TOS
 		if b.Neighbor.V.Is6() {
@@ -419,7 +429,7 @@ func dial(b *config.BFD) (c *net.UDPConn, err error) {
 	}}
 	for range 20 { // the port may be taken
 		port := bfd.FirstSourcePort + rand.IntN(bfd.LastSourcePort-bfd.FirstSourcePort+1)
-		d.LocalAddr = &net.UDPAddr{IP: b.Source.V.AsSlice(), Port: port}
+		d.LocalAddr = &net.UDPAddr{IP: source.AsSlice(), Zone: source.Zone(), Port: port}
 		to := netip.AddrPortFrom(b.Neighbor.V, uint16(listenerOf(b).port()))
 		var conn net.Conn
 		conn, err = d.Dial("udp", to.String())

@@ -7,10 +7,9 @@ import (
 	"slices"
 
 	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"quorate/node/announce"
+	"quorate/node/host/internal/ownaddr"
 )
 
 // families are offered in every session, so that the first VIP of a family resets nothing.
@@ -25,8 +24,27 @@ func familyOf(addr netip.Addr) bgp.Family {
 	return bgp.RF_IPv6_UC
 }
 
-func isVIP(plan announce.Plan, addr netip.Addr) bool {
-	return slices.ContainsFunc(plan.Routes, func(r announce.Route) bool { return r.VIP == addr })
+// chooser is for a plan that does not name this host's addresses. It can avoid only the announced VIPs.
+func chooser(plan announce.Plan) *ownaddr.Chooser {
+	return &ownaddr.Chooser{IsVIP: func(addr netip.Addr) bool {
+		return slices.ContainsFunc(plan.Routes, func(r announce.Route) bool { return r.VIP == addr })
+	}}
+}
+
+// planned returns the plan's entry for this session.
+func (s settings) planned(plan announce.Plan) announce.Neighbor {
+	if i := slices.IndexFunc(plan.Neighbors, func(n announce.Neighbor) bool { return n.Addr == s.addr }); i >= 0 {
+		return plan.Neighbors[i]
+	}
+	return announce.Neighbor{}
+}
+
+// sourceAddress returns the address to connect from.
+func (s settings) sourceAddress(plan announce.Plan) (netip.Addr, error) {
+	if source := cmp.Or(s.source, s.planned(plan).Local); source.IsValid() {
+		return source, nil
+	}
+	return chooser(plan).Source(s.addr.Addr())
 }
 
 // defaultRouterID is the session's IPv4 address, or a hash of the director's name and its IPv6 address.
@@ -41,57 +59,24 @@ func defaultRouterID(director string, local netip.Addr) netip.Addr {
 
 // nextHop chooses the next hop for one family in the session from local. It keeps the current one while that
 // is usable, and returns the zero value if there is none.
-func nextHop(plan announce.Plan, f bgp.Family, local, current netip.Addr) netip.Addr {
+func (s settings) nextHop(plan announce.Plan, f bgp.Family, local, current netip.Addr) netip.Addr {
 	for _, hop := range plan.NextHops {
 		if familyOf(hop) == f {
 			return hop
 		}
 	}
-	if familyOf(local) == f && local.Zone() == "" {
+	if familyOf(local) == f {
 		return local
 	}
-	switch own, err := ownAddresses(local, f, plan); {
-	case err != nil, slices.Contains(own, current): // the next plan tries again
+	n, err := s.planned(plan), error(nil)
+	if !n.Local.IsValid() {
+		n.OtherFamily, err = chooser(plan).OtherFamily(local)
+	}
+	switch {
+	case err != nil, slices.Contains(n.OtherFamily, current): // the next plan tries again
 		return current
-	case len(own) > 0:
-		return own[0]
+	case len(n.OtherFamily) > 0:
+		return n.OtherFamily[0]
 	}
 	return netip.Addr{}
-}
-
-// ownAddresses returns one family's global addresses on the interface that has local, best first, without
-// the plan's VIPs.
-func ownAddresses(local netip.Addr, f bgp.Family, plan announce.Plan) (own []netip.Addr, err error) {
-	var all []netlink.Addr
-	for range 5 { // an address change interrupts the dump
-		if all, err = netlink.AddrList(nil, netlink.FAMILY_ALL); err == nil {
-			break
-		}
-	}
-	slices.SortStableFunc(all, func(a, b netlink.Addr) int { return cmp.Compare(vipTraits(a), vipTraits(b)) })
-	i := slices.IndexFunc(all, func(a netlink.Addr) bool { return a.IP.Equal(local.AsSlice()) })
-	if err != nil || i < 0 {
-		return nil, err
-	}
-	for _, a := range all {
-		addr, _ := netip.AddrFromSlice(a.IP)
-		if addr = addr.Unmap(); a.LinkIndex == all[i].LinkIndex && familyOf(addr) == f && addr.IsGlobalUnicast() &&
-			a.Flags&unix.IFA_F_TENTATIVE == 0 && !isVIP(plan, addr) {
-			own = append(own, addr)
-		}
-	}
-	return own, nil
-}
-
-// vipTraits counts the signs that an address is temporary, or a VIP that is not announced.
-func vipTraits(a netlink.Addr) (n int) {
-	if ones, bits := a.Mask.Size(); ones == bits {
-		n++
-	}
-	for _, flag := range []int{unix.IFA_F_SECONDARY, unix.IFA_F_DEPRECATED, unix.IFA_F_NODAD} {
-		if a.Flags&flag != 0 {
-			n++
-		}
-	}
-	return n
 }

@@ -35,26 +35,6 @@ func (s settings) dial(ctx context.Context, plan announce.Plan) (*net.TCPConn, e
 	return d.DialTCP(ctx, "tcp", netip.AddrPortFrom(source, 0), s.addr)
 }
 
-// sourceAddress returns source_ip, or else the kernel's choice unless that is a VIP.
-func (s settings) sourceAddress(plan announce.Plan) (netip.Addr, error) {
-	if s.source.IsValid() {
-		return s.source, nil
-	}
-	probe, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(s.addr)) // sends nothing
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	source := probe.LocalAddr().(*net.UDPAddr).AddrPort().Addr()
-	if err := probe.Close(); err != nil || !isVIP(plan, source) {
-		return source, err
-	}
-	own, err := ownAddresses(source, familyOf(source), plan)
-	if len(own) > 0 {
-		source = own[0]
-	}
-	return source, err
-}
-
 func (s settings) setOptions(fd int) error {
 	var key unix.TCPMD5Sig
 	level, ttl, class := unix.IPPROTO_IP, unix.IP_TTL, unix.IP_TOS

@@ -27,7 +27,7 @@ func (e *engine) load(plan announce.Plan) error {
 		return err
 	}
 	for _, f := range families {
-		e.nextHops[f] = nextHop(plan, f, e.local, e.nextHops[f])
+		e.nextHops[f] = e.nextHop(plan, f, e.local, e.nextHops[f])
 	}
 	var added, removed []*apiutil.Path
 	wanted, retag := make(map[netip.Addr]route, len(plan.Routes)), !slices.Equal(plan.Communities, e.communities)

@@ -12,6 +12,7 @@ import (
 	"quorate/node/announce"
 	"quorate/node/host/bfd"
 	"quorate/node/host/clock"
+	"quorate/node/host/frame"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/routing"
 	"quorate/node/host/supervisor"
@@ -23,6 +24,7 @@ const withdrawDelay = 500 * time.Millisecond
 // bgp is the host side of the machine's announce.Announcer.
 type bgp struct {
 	cfg      *config.BGP
+	vips     map[netip.Addr]bool // of all instances
 	left     routing.Checkpoint
 	driver   *routing.Driver // nil until it is needed
 	last     announce.Apply
@@ -56,7 +58,7 @@ func (w *worker) configureBGP(c *config.Config) {
 	if b.cfg == nil && c.Cluster.BGP == nil {
 		return
 	}
-	b.cfg = c.Cluster.BGP
+	b.cfg, b.vips = c.Cluster.BGP, *frame.VirtualAddresses(c)
 	b.sessions.Configure(clock.Instant(), b.cfg)
 	b.reported = nil
 	w.readDrain()
@@ -112,7 +114,7 @@ func (w *worker) applyRoutes() {
 		b.driver = routing.Start(routing.Config{Node: w.cfg.Node, RunDir: w.cfg.RunDir, Speaker: w.cfg.Speaker,
 			Post: w.postRouting, SetError: w.loop.ErrorSink()}, b.left)
 	}
-	b.driver.Apply(b.cfg, b.last)
+	b.driver.Apply(b.cfg, b.vips, b.last)
 }
 
 func (w *worker) closeRoutes() {

@@ -14,6 +14,7 @@ import (
 	"quorate/config"
 	"quorate/node/announce"
 	"quorate/node/host/internal/checkpoint"
+	"quorate/node/host/internal/ownaddr"
 	"quorate/node/host/supervisor"
 )
 
@@ -42,6 +43,7 @@ func Load(runDir string) (c Checkpoint, err error) {
 
 type request struct {
 	bgp   *config.BGP
+	vips  map[netip.Addr]bool
 	apply announce.Apply
 }
 
@@ -70,13 +72,13 @@ func Start(cfg Config, left Checkpoint) *Driver {
 }
 
 // Apply queues a decision. Repeating it every second restores deleted kernel routes, and shows the bgp
-// worker that the checker worker is alive.
-func (d *Driver) Apply(b *config.BGP, a announce.Apply) {
+// worker that the checker worker is alive. vips are all VIPs of the configuration, and must not be modified.
+func (d *Driver) Apply(b *config.BGP, vips map[netip.Addr]bool, a announce.Apply) {
 	select {
 	case <-d.next:
 	default:
 	}
-	d.next <- request{b, a}
+	d.next <- request{b, vips, a}
 }
 
 // Close waits until the last decision is applied, and returns what is left in the kernel.
@@ -143,6 +145,29 @@ func (d *Driver) sendPlan(r request) {
 	plan := announce.NewPlan(d.cfg.Node, r.bgp, slices.DeleteFunc(slices.Clone(r.apply.Routes),
 		func(route announce.Route) bool { return slices.Contains(d.unroutable, route.VIP) }))
 	if d.cfg.Speaker != nil && len(plan.Neighbors) > 0 {
+		chooseAddresses(plan.Neighbors, r)
 		_ = d.cfg.Speaker.Send(supervisor.Message{Kind: supervisor.KindPlan, Plan: &plan}) // repeated in a second
+	}
+}
+
+// maxNextHops keeps a plan small on a host with many addresses.
+const maxNextHops = 4
+
+// chooseAddresses fills in this host's addresses. After an error, the bgp worker tries itself and reports it.
+func chooseAddresses(list []announce.Neighbor, r request) {
+	own := ownaddr.Chooser{IsVIP: func(a netip.Addr) bool { return r.vips[a] }}
+	for i, n := range list {
+		var err error
+		if n.Local = n.Source; !n.Local.IsValid() {
+			n.Local, err = own.Source(n.Addr.Addr())
+		}
+		other := func(s announce.RouteStatus) bool { return s.VIP.Is4() != n.Local.Is4() }
+		if err == nil && slices.ContainsFunc(r.apply.Checkpoint, other) {
+			n.OtherFamily, err = own.OtherFamily(n.Local)
+			n.OtherFamily = n.OtherFamily[:min(len(n.OtherFamily), maxNextHops)]
+		}
+		if err == nil {
+			list[i] = n
+		}
 	}
 }

@@ -2,10 +2,12 @@ package vrrpworker
 
 import (
 	"context"
+	"net/netip"
 	"sync"
 
 	"quorate/node"
 	"quorate/node/host/bfd"
+	"quorate/node/host/internal/ownaddr"
 	"quorate/node/host/internal/reach"
 	"quorate/node/host/proc"
 )
@@ -32,5 +34,13 @@ func (w *worker) startBFD(bg context.Context, wg *sync.WaitGroup) {
 		wg.Go(func() { b.Run(bg, func(err error) { trouble("BFD state for BFD_CHECK", err) }) })
 	}
 	w.bfd = bfd.New(func(b node.BFDSession) { w.loop.Post(b) }, publish, w.loop.ErrorSink())
+	w.bfd.Source = w.ownSource
 	wg.Go(func() { w.bfd.Run(bg) })
+}
+
+// ownSource chooses a source address by the same rule as BGP. Any goroutine may call it.
+func (w *worker) ownSource(neighbor netip.Addr) (netip.Addr, error) {
+	vips := w.vips.Load()
+	own := ownaddr.Chooser{IsVIP: func(a netip.Addr) bool { return (*vips)[a] }}
+	return own.Source(neighbor)
 }
