@@ -148,7 +148,7 @@ func (c *Config) NewFeature() string {
 	case c.Global.NotifyInOrder.Set:
 		return "notify_in_order"
 	}
-	return ""
+	return c.Cluster.BGP.newFeature()
 }
 
 func clusterRules() []rule {

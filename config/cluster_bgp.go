@@ -24,6 +24,13 @@ const (
 // TrackBGP is the name in track_service that stands for this director's BGP sessions.
 const TrackBGP = "bgp"
 
+// The values of as_prepend, which say which routes get a longer AS path.
+const (
+	PrependOff     = "off"
+	PrependDemoted = "demoted"
+	PrependOwner   = "owner" // also an owner's route, except while it outbids a predecessor
+)
+
 // BGP is the bgp block inside the cluster block. Defaults are filled in.
 type BGP struct {
 	Pos       Pos
@@ -39,6 +46,7 @@ type BGP struct {
 	MED         Value[int]          // 2 to 9999; 100
 	Communities []Value[string]     // ASN:N, ASN:N:N, no-export or no-advertise
 	NextHops    []Value[netip.Addr] // at most one for each address family
+	ASPrepend   Value[string]       // PrependOff, PrependDemoted or PrependOwner; PrependDemoted
 
 	HoldTime        Value[time.Duration] // 9 s
 	GracefulRestart Value[time.Duration] // 10 s; 0 is off
@@ -54,6 +62,8 @@ type BGPNeighbor struct {
 	Source   Value[netip.Addr]
 	Password Value[string] // for TCP MD5
 	Multihop Value[int]    // the TTL of an eBGP session; unset: directly connected
+	// TTLSecurity sends TTL 255, and accepts only packets from at most Multihop hops away (RFC 5082).
+	TTLSecurity Value[bool]
 
 	BFD           Value[bool]
 	BFDInterval   Value[time.Duration] // 100 ms
@@ -113,6 +123,27 @@ func (c *Cluster) bgpNeighbors() []*BGPNeighbor {
 	return c.BGP.Neighbors
 }
 
+// newFeature is Config.NewFeature for the bgp block. b may be nil.
+func (b *BGP) newFeature() string {
+	if b == nil {
+		return ""
+	}
+	linkLocal := slices.ContainsFunc(b.NextHops, func(a Value[netip.Addr]) bool { return a.V.IsLinkLocalUnicast() })
+	for _, n := range b.Neighbors {
+		if n.TTLSecurity.Set {
+			return "ttl_security"
+		}
+		linkLocal = linkLocal || n.Addr.IsLinkLocalUnicast() || n.Source.V.IsLinkLocalUnicast()
+	}
+	switch {
+	case linkLocal:
+		return "link-local addresses in the bgp block"
+	case b.ASPrepend.Set:
+		return "as_prepend"
+	}
+	return ""
+}
+
 func bgpRules() []rule {
 	const B = schema.BGPBlock
 	b := func(d *decoder) *BGP { return d.cfg.Cluster.BGP }
@@ -131,7 +162,9 @@ func bgpRules() []rule {
 		{block: B, keyword: "community", args: anyWords, set: valueList("community", MaxBGPCommunities,
 			(*decoder).community, func(d *decoder) *[]Value[string] { return &b(d).Communities })},
 		{block: B, keyword: "next_hop", args: anyWords, set: valueList("IP address", 2,
-			(*decoder).routableIP, func(d *decoder) *[]Value[netip.Addr] { return &b(d).NextHops })},
+			(*decoder).onLinkIP, func(d *decoder) *[]Value[netip.Addr] { return &b(d).NextHops })},
+		{block: B, keyword: "as_prepend", args: 1, set: choice(
+			func(d *decoder) *Value[string] { return &b(d).ASPrepend }, PrependOff, PrependDemoted, PrependOwner)},
 		{block: B, keyword: "hold_time", args: 1, set: duration(0, 3*time.Second, time.Hour,
 			func(d *decoder) *Value[time.Duration] { return &b(d).HoldTime })},
 		{block: B, keyword: "graceful_restart", args: 1, set: duration(0, 0, time.Hour,
@@ -159,6 +192,8 @@ func neighborRules() []rule {
 			set: password(func(d *decoder) *Value[string] { return &n(d).Password })},
 		{block: N, keyword: "multihop", args: 1,
 			set: integer(2, 255, func(d *decoder) *Value[int] { return &n(d).Multihop })},
+		{block: N, keyword: "ttl_security", args: 1,
+			set: boolean(func(d *decoder) *Value[bool] { return &n(d).TTLSecurity })},
 		{block: N, keyword: "bfd", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &n(d).BFD })},
 		{block: N, keyword: "bfd_interval", args: 1, set: duration(3, 10*time.Millisecond, 10*time.Second,
 			func(d *decoder) *Value[time.Duration] { return &n(d).BFDInterval })},
@@ -171,6 +206,7 @@ func openBGP(d *decoder, s *syntax.Stmt) bool {
 	if d.cfg.Cluster.BGP == nil {
 		b := &BGP{Pos: s.Pos}
 		b.MED.V, b.HoldTime.V, b.GracefulRestart.V, b.DrainWait.V = 100, 9*time.Second, 10*time.Second, 10*time.Second
+		b.ASPrepend.V = PrependDemoted
 		d.cfg.Cluster.BGP = b
 	}
 	return true
@@ -272,7 +308,21 @@ func (d *decoder) sessionIP(s *syntax.Stmt) (netip.Addr, bool) {
 	if a, err := netip.ParseAddr(w.Text); err == nil && a.IsLoopback() {
 		return d.ip(w, s.Keyword())
 	}
-	return d.routableIP(w, s.Keyword())
+	return d.onLinkIP(w, s.Keyword())
+}
+
+// onLinkIP is routableIP for an address that only routers use. IPv4 link-local addresses need no zone.
+func (d *decoder) onLinkIP(w syntax.Word, kw string) (netip.Addr, bool) {
+	switch a, err := netip.ParseAddr(w.Text); {
+	case err != nil || !a.IsLinkLocalUnicast():
+		return d.routableIP(w, kw)
+	case a.Unmap().Is4():
+		return d.ip(w, kw)
+	}
+	d.bad(w, kw, "use a global or private address. For unnumbered BGP, let FRR or BIRD on the director run the "+
+		"session, and use kernel_table", fmt.Errorf("%s is a link-local IPv6 address, which is not supported",
+		lex.Shorten(w.Text)))
+	return netip.Addr{}, false
 }
 
 // routableIP reads a single unicast address that is valid beyond its link.

@@ -85,12 +85,17 @@ func (d *decoder) checkBGPUnused(b *BGP) {
 	if len(b.ActiveActive) == 0 {
 		d.unused(b.DrainWait.Pos, "drain_wait", "without active_active")
 	}
+	if b.ASPrepend.Set && len(b.Neighbors) > 0 &&
+		!slices.ContainsFunc(b.Neighbors, func(n *BGPNeighbor) bool { return n.RemoteAS.V != b.LocalAS.V }) {
+		d.unused(b.ASPrepend.Pos, "as_prepend", "on iBGP sessions (remote_as equals local_as)")
+	}
 	if !b.KernelTable.Set || len(b.Neighbors) > 0 {
 		return
 	}
 	const when = "with kernel_table: set it in the routing daemon"
 	d.unused(b.LocalAS.Pos, "local_as", when)
 	d.unused(b.RouterID.Pos, "router_id", when)
+	d.unused(b.ASPrepend.Pos, "as_prepend", when)
 	for _, c := range b.Communities {
 		d.unused(c.Pos, "community", when)
 	}
@@ -163,8 +168,9 @@ func (d *decoder) checkNeighbor(b *BGP, n *BGPNeighbor) {
 		d.Errorf(p.Pos, "out-of-range", "password", "change the password, here and on the router",
 			"the password of neighbor %s has %d bytes, but TCP MD5 needs 1 to %d", n.Addr, len(p.V), maxMD5Key)
 	}
-	if n.RemoteAS.Set && n.RemoteAS.V == b.LocalAS.V && !n.BFD.V {
-		d.unused(n.Multihop.Pos, "multihop", "on an iBGP session (remote_as equals local_as) unless bfd is on")
+	if n.RemoteAS.Set && n.RemoteAS.V == b.LocalAS.V && !n.BFD.V && !n.TTLSecurity.V {
+		d.unused(n.Multihop.Pos, "multihop", "on an iBGP session (remote_as equals local_as) unless bfd or "+
+			"ttl_security is on")
 	}
 }
 

@@ -51,6 +51,9 @@ func bgpCases() []bgpCase {
 		{file: active + bgpService("group g", mh) + group},
 		{file: with("") + bgpInstance("10.0.0.9", "") + bgpService("10.0.0.9 80", "lb_algo rr;lb_kind NAT")},
 		{file: owner("announce V")},
+		{file: owner("announce V;as_prepend owner")},
+		{file: neighbor("ttl_security;multihop 2")},
+		{file: with("next_hop 169.254.7.2;neighbor 169.254.7.1 {;remote_as 1;source_ip 169.254.7.2;}")},
 		{file: table("kernel_table 100")},
 		{file: neighbor("password " + strings.Repeat("x", 80))},
 		{file: service("lb_algo mh;@d1 lb_kind DR;@d2 lb_kind DR")},
@@ -103,6 +106,9 @@ func bgpCases() []bgpCase {
 		{table("kernel_table 255"), "kernel_table", "error: kernel_table 255 is"},
 		{table("neighbor 10.0.0.254 {;remote_as 1;}"), "bgp", "error: the bgp block has a neighbor but no local_as"},
 		{table("neighbor fe80::1%eth0 {;}"), "neighbor", "error: neighbor fe80::1%eth0 is a link-local"},
+		{with("active_active 169.254.7.9"), "active_active 169", "error: active_active 169.254.7.9 is a link-local"},
+		{table("kernel_table 9;as_prepend off"), "as_prepend", "warning: as_prepend has no effect"},
+		{with("@d1 as_prepend off"), "@d1", "warning: as_prepend is demoted on d2"},
 		{owner(""), "bgp", "error: the bgp block has nothing"},
 		{with("announce V") + bgpInstance("169.254.0.1", ""), "vrrp_instance",
 			"error: vrrp_instance V is announced by BGP, but"},
@@ -113,7 +119,7 @@ func bgpCases() []bgpCase {
 		{neighbor("source_ip 1.1.1.1"), "source_ip", "error: source_ip is 1.1.1.1 on both"},
 		{with("@d1 med 50"), "@d1", "error: med is 100 on d2 but 50 on d1"},
 		{table("@d1 local_as 1;@d2 local_as 2;neighbor 10.0.0.254 {;remote_as 3;}"), "@d2",
-			"error: local_as is 2 on d2"},
+			"warning: local_as is 2 on d2"},
 		{service(mh + "@d2 mh-port"), "virtual_server", "error: virtual_server 192.0.2.1 80 TCP has mh-port on d2"},
 		{service(mh + bgpServer("10.0.0.22", "@d1 backup")), "real_server 10.0.0.22",
 			"error: virtual_server 192.0.2.1 80 TCP has real_server 10.0.0.22 80 as a backup on d1"},
@@ -274,6 +280,18 @@ func TestBGPExamples(t *testing.T) {
 			if d.Code != "not-in-keepalived" {
 				t.Error(d)
 			}
+		}
+	}
+}
+
+func TestBGPNewFeatures(t *testing.T) {
+	for lines, want := range map[string]bool{"": false, "as_prepend demoted": true, "next_hop 169.254.7.2": true,
+		"neighbor 169.254.7.1 {;remote_as 1;}":                    true,
+		"neighbor 10.0.0.9 {;remote_as 1;source_ip 169.254.7.2;}": true,
+		"neighbor 10.0.0.9 {;remote_as 1;ttl_security off;}":      true} {
+		cfg, _ := Parse("k", bgpFiles(bgpBlock(bgpActive+lines)), Options{})
+		if got := cfg.NewFeature(); (got != "") != want {
+			t.Errorf("%s: %q", lines, got)
 		}
 	}
 }

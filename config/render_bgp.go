@@ -69,7 +69,7 @@ func (c bgpComparison) identities(a, b bgpDirector) {
 		return
 	}
 	unique := func(keyword string, v, other Value[netip.Addr]) {
-		if v.Set && v.V == other.V {
+		if v.Set && v.V == other.V && (keyword == "router_id" || !v.V.IsLinkLocalUnicast()) { // else on two links
 			c.report(bgpFinding{Error, "address-conflict", v.Pos, keyword,
 				"delete the line, or add one for each director: @NAME " + keyword + " ADDRESS"},
 				"%s is %s on both %s and %s, so routers cannot tell "+
@@ -100,15 +100,19 @@ func (c bgpComparison) attributes(a, b bgpDirector) {
 		}
 		severity, effect = Warning, "after a failover, routers may prefer the previous owner until its route expires"
 	}
-	equal := func(keyword string, v, other Value[int]) {
-		if v.V != other.V {
-			c.report(bgpFinding{severity, "nodes-differ", cmp.Or(v.Pos, other.Pos), keyword, hintOnce},
-				"%s is %d on %s but %d on %s: %s", keyword, v.V, a.node, other.V, b.node, effect)
-		}
+	if v, other := a.bgp.MED, b.bgp.MED; v.V != other.V {
+		c.report(bgpFinding{severity, "nodes-differ", cmp.Or(v.Pos, other.Pos), "med", hintOnce},
+			"med is %d on %s but %d on %s: %s", v.V, a.node, other.V, b.node, effect)
 	}
-	equal("med", a.bgp.MED, b.bgp.MED)
-	if a.bgp.LocalAS.Set && b.bgp.LocalAS.Set {
-		equal("local_as", a.bgp.LocalAS, b.bgp.LocalAS)
+	if v, other := a.bgp.LocalAS, b.bgp.LocalAS; v.Set && other.Set && v.V != other.V {
+		c.report(bgpFinding{Warning, "nodes-differ", v.Pos, "local_as", `on the routers, set "bgp bestpath as-path ` +
+			`multipath-relax" and "bgp always-compare-med" (FRR), or "med metric on" (BIRD)`},
+			"local_as is %d on %s but %d on %s: by default, routers neither balance across different AS numbers nor "+
+				"compare their MEDs", v.V, a.node, other.V, b.node)
+	}
+	if v, other := a.bgp.ASPrepend, b.bgp.ASPrepend; v.V != other.V {
+		c.report(bgpFinding{Warning, "nodes-differ", cmp.Or(v.Pos, other.Pos), "as_prepend", hintOnce},
+			"as_prepend is %s on %s but %s on %s: routers may prefer the worse director", v.V, a.node, other.V, b.node)
 	}
 }
 

@@ -100,9 +100,9 @@ func TestBGPAvoidsVIPAsSource(t *testing.T) {
 	w.owned(10*time.Second, "d1", netip.MustParseAddr("2001:db8:2::99"), "d1")
 	w.sh("d1", "ip route get 2001:db8:2::1 | grep 'src 2001:db8:2::99'")
 	r := w.startRouter("gw", routerlab.Options{Kind: routerlab.BIRD, AS: 65000, GracefulRestart: true,
-		BFDMultiplier: 30, Neighbors: []routerlab.Neighbor{{Addr: ipv6Of("d1"), AS: 65010, BFD: true}}})
+		BFDMultiplier: 30, Neighbors: []routerlab.Neighbor{{Addr: ipv6Of("d1"), AS: 65010, BFD: true, TTLSecurity: true}}})
 	w.write("a.conf", vipOnRouterLink+fmt.Sprintf(routedAlone,
-		"local_as 65010\nneighbor 2001:db8:2::1 {\nremote_as 65000\nbfd\nbfd_multiplier 30\n}"))
+		"local_as 65010\nneighbor 2001:db8:2::1 {\nremote_as 65000\nttl_security\nbfd\nbfd_multiplier 30\n}"))
 	w.reload("d1")
 	r.routesTo("d1")
 	w.comesToPrint(10*time.Second, "d1", "status -o json", `"bfd": "up"`)
@@ -121,9 +121,10 @@ func TestBFDWaitsForItsPort(t *testing.T) {
 		return c
 	}
 	other, router := listen("d1"), listen("gw")
+	packet := make([]byte, 100)
 	hears := func(within time.Duration) bool {
 		w.check(router.SetReadDeadline(time.Now().Add(within)))
-		_, err := router.Read(make([]byte, 100))
+		_, err := router.Read(packet)
 		return err == nil
 	}
 	w.startFromFile("d1", w.write("a.conf", fmt.Sprintf(routedAlone, routedNeighbor)))
@@ -133,25 +134,9 @@ func TestBFDWaitsForItsPort(t *testing.T) {
 	}
 	w.comesToPrint(10*time.Second, "d1", "status", "kernel_table")
 	if w.check(other.Close()); !hears(patience * 10 * time.Second) {
-		t.Error("clusterd sends no BFD packets although the port is free")
+		t.Fatal("clusterd sends no BFD packets although the port is free")
 	}
-}
-
-// With this setting, FRR takes a BFD failure for a graceful restart unless the packets had the C bit.
-func TestBFDFailureIsNoGracefulRestart(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, "d1", "gw")
-	r := w.startRouter("gw", routerlab.Options{Kind: routerlab.FRR, AS: 65000, GracefulRestart: true, BFDMultiplier: 30,
-		Neighbors: []routerlab.Neighbor{{Addr: w.lab.Host("d1").Addr(), AS: 65010, BFD: true, Password: "secret"}},
-		Extra:     "router bgp 65000\n neighbor 192.168.2.210 bfd check-control-plane-failure\nexit"})
-	w.startFromFile("d1", w.write("a.conf", fmt.Sprintf(routedAlone, "hold_time 600\ngraceful_restart 600\n"+
-		strings.Replace(routedNeighbor, "bfd\n", "bfd\nbfd_multiplier 30\n", 1))))
-	r.routesTo("d1")
-	w.comesToPrint(10*time.Second, "d1", "status -o json", `"bfd": "up"`)
-	r.keepsRoute("an upgrade", func() {
-		w.logs("d1", "event=bgp.up", func() { w.sh("d1", program(w, "clusterd")+" --upgrade --run-dir "+w.runDir("d1")) })
-		r.staysWith(4*time.Second, w.lab.Host("d1").Addr())
-	})
-	w.check(w.lab.Host("d1").Link(false))
-	r.routesTo()
+	if packet[1]&0x08 == 0 { // neither FRR 8.4 nor BIRD 2.0 acts on it
+		t.Error("the C bit is clear, so a router may take a BFD failure for a graceful restart")
+	}
 }

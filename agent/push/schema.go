@@ -11,7 +11,13 @@ import (
 // neededSchema returns the store schema version that the push needs, and the feature that needs it.
 func (p *push) neededSchema() (version int, feature string) {
 	version, feature = rules.Needed(&p.gen), fmt.Sprintf("a configuration larger than %d MiB", cluster.MaxFileBytes>>20)
+	localAS := map[int]bool{}
 	for _, cfg := range p.configs {
+		if b := cfg.Cluster.BGP; b != nil && b.LocalAS.Set && len(b.ActiveActive) > 0 {
+			if localAS[b.LocalAS.V] = true; len(localAS) > 1 {
+				return rules.NewFeatures, "active_active with different values of local_as"
+			}
+		}
 		if name := cfg.NewFeature(); name != "" {
 			return rules.NewFeatures, name
 		}

@@ -51,7 +51,7 @@ func bgpEffect(field string, sessions bool) string {
 		return "change the routing table number in your routing daemon's configuration too"
 	case !sessions, field == "DrainWait":
 		return ""
-	case field == "MED", field == "Communities", field == "NextHops":
+	case field == "MED", field == "Communities", field == "NextHops", field == "ASPrepend":
 		return "routes are updated; sessions stay up"
 	}
 	return "all sessions are reset"

@@ -33,6 +33,8 @@ type Neighbor struct {
 	Password string
 	BFD      bool
 	Multihop bool
+	// TTLSecurity accepts only a directly connected neighbor (RFC 5082).
+	TTLSecurity bool
 	// OwnFamily limits the session to the routes of Addr's address family.
 	OwnFamily bool
 }
@@ -59,6 +61,7 @@ router bgp {{.AS}}
  neighbor {{.Addr}} passive
  {{if .Password}}neighbor {{.Addr}} password {{.Password}}{{end}}
  {{if .Multihop}}neighbor {{.Addr}} ebgp-multihop{{end}}
+ {{if .TTLSecurity}}neighbor {{.Addr}} ttl-security hops 1{{end}}
  {{if .BFD}}neighbor {{.Addr}} bfd profile lab{{end}}
  address-family ipv4 unicast
   {{if and .OwnFamily .Addr.Is6}}no {{end}}neighbor {{.Addr}} activate
@@ -90,6 +93,7 @@ protocol bgp n{{$i}} {
   graceful restart {{if $.GracefulRestart}}aware{{else}}off{{end}};
   {{if .Multihop}}multihop{{else}}direct{{end}};
   {{if .Password}}password "{{.Password}}";{{end}}
+  {{if .TTLSecurity}}ttl security on;{{end}}
   {{if .BFD}}bfd on;{{end}}
   {{if or .Addr.Is4 (not .OwnFamily)}}ipv4 { import all; export none; };{{end}}
   {{if or .Addr.Is6 (not .OwnFamily)}}ipv6 { import all; export none; };{{end}}

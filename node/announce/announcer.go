@@ -263,10 +263,13 @@ func (a *Announcer) apply() {
 			next.Local = append(next.Local, r.VIP)
 		}
 		if r.Announced {
-			next.Routes = append(next.Routes, Route{VIP: r.VIP, MED: r.MED, Demoted: r.State != Active})
+			next.Routes = append(next.Routes, Route{VIP: r.VIP, MED: r.MED, Demoted: r.State != Active,
+				Settled: a.cfg.ASPrepend.V == config.PrependOwner && r.Instance != "" && r.State == Active &&
+					r.MED == uint32(a.cfg.MED.V)})
 		}
 	}
-	if !slices.Equal(next.Checkpoint, a.applied.Checkpoint) || !slices.Equal(next.Local, a.applied.Local) {
+	if !slices.Equal(next.Checkpoint, a.applied.Checkpoint) || !slices.Equal(next.Local, a.applied.Local) ||
+		!slices.Equal(next.Routes, a.applied.Routes) {
 		a.applied = next
 		a.emit(next)
 	}

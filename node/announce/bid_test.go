@@ -83,3 +83,15 @@ func TestOwnerThatHangsIsOutbid(t *testing.T) {
 	s.step(s.d2, owns)
 	s.stays(time.Minute, "active 100, active 99")
 }
+
+func TestOnlyASettledOwnerPrepends(t *testing.T) {
+	for setting, want := range map[string]bool{"": false, "as_prepend owner\n": true} {
+		s := newSite(t, strings.Replace(ownerConf, "announce", setting+"announce", 1))
+		if s.step(s.d1, owns); s.d1.last.Routes[0].Settled {
+			t.Errorf("%q: a new owner prepends", setting)
+		}
+		if s.run(time.Minute); s.d1.last.Routes[0].Settled != want {
+			t.Errorf("%q: %+v", setting, s.d1.last.Routes)
+		}
+	}
+}

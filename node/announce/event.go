@@ -83,10 +83,15 @@ type Route struct {
 	MED uint32     `json:"med"`
 	// Demoted adds the community GRACEFUL_SHUTDOWN (RFC 8326), and local preference 0 over iBGP.
 	Demoted bool `json:"demoted,omitempty"`
+	// Settled repeats the local AS once over eBGP. A successor's route is then shorter, which counts in other
+	// ASes too, unlike its MED.
+	Settled bool `json:"settled,omitempty"`
 }
 
 // Orphaned returns the route that the speaker announces instead of r while the Announcer is silent.
-func (r Route) Orphaned() Route { return Route{r.VIP, r.MED + Degraded.penalty(), true} }
+func (r Route) Orphaned() Route {
+	return Route{VIP: r.VIP, MED: r.MED + Degraded.penalty(), Demoted: true}
+}
 
 // OrphanedAfter is the length of that silence. It covers the restart of a worker with a large file.
 const OrphanedAfter = 8 * time.Second

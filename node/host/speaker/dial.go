@@ -37,12 +37,12 @@ func (s settings) dial(ctx context.Context, plan announce.Plan) (*net.TCPConn, e
 
 func (s settings) setOptions(fd int) error {
 	var key unix.TCPMD5Sig
-	level, ttl, class := unix.IPPROTO_IP, unix.IP_TTL, unix.IP_TOS
+	level, ttl, minTTL, class := unix.IPPROTO_IP, unix.IP_TTL, unix.IP_MINTTL, unix.IP_TOS
 	if addr := s.addr.Addr(); addr.Is4() {
 		key.Addr.Family = unix.AF_INET
 		copy(key.Addr.Data[2:], addr.AsSlice()) // after the port
 	} else {
-		level, ttl, class = unix.IPPROTO_IPV6, unix.IPV6_UNICAST_HOPS, unix.IPV6_TCLASS
+		level, ttl, minTTL, class = unix.IPPROTO_IPV6, unix.IPV6_UNICAST_HOPS, unix.IPV6_MINHOPCOUNT, unix.IPV6_TCLASS
 		key.Addr.Family = unix.AF_INET6
 		copy(key.Addr.Data[6:], addr.AsSlice()) // after the port and the flow label
 	}
@@ -55,5 +55,6 @@ func (s settings) setOptions(fd int) error {
 				"use a kernel with CONFIG_TCP_MD5SIG and without FIPS mode, or remove the password"}
 		}
 	}
-	return errors.Join(unix.SetsockoptInt(fd, level, ttl, s.ttl), unix.SetsockoptInt(fd, level, class, networkControl))
+	return errors.Join(unix.SetsockoptInt(fd, level, ttl, s.ttl), unix.SetsockoptInt(fd, level, minTTL, s.minTTL),
+		unix.SetsockoptInt(fd, level, class, networkControl))
 }

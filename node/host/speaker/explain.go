@@ -82,14 +82,29 @@ func (s settings) explain(err error) (text, todo string) {
 	} else if !known {
 		p = s.explainNetwork(err)
 	}
+	if errors.Is(err, errNoOpen) {
+		p.todo += s.ttlAdvice()
+	}
 	return strings.ToValidUTF8(p.text[:min(len(p.text), maxText)], ""), p.todo
+}
+
+// ttlAdvice is for timeouts: TTL security (RFC 5082) drops packets silently.
+func (s settings) ttlAdvice() string {
+	switch {
+	case s.minTTL > 0:
+		return "; ttl_security needs the same setting on the router"
+	case s.ttl < 255:
+		return "; set ttl_security if the router uses TTL security"
+	}
+	return ""
 }
 
 func (s settings) explainNetwork(err error) problem {
 	var multihop string
-	if s.ttl == 1 {
+	if s.ttl == 1 || s.minTTL == 255 {
 		multihop = "; set multihop if the router is not directly connected"
 	}
+	ttl := multihop + s.ttlAdvice()
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return problem{"connection refused", fmt.Sprintf("check that the router runs BGP on port %d", s.addr.Port())}
@@ -101,11 +116,10 @@ func (s settings) explainNetwork(err error) problem {
 		return problem{"the router is unreachable", checkPath + multihop}
 	case os.IsTimeout(err) && s.password != "":
 		return problem{"connection timed out: the router is down or the password is wrong",
-			"check that the router is reachable and has the same BGP password as this director" + multihop}
+			"check that the router is reachable and has the same BGP password as this director" + ttl}
 	case os.IsTimeout(err):
 		return problem{"connection timed out: the router is down or requires a password",
-			"check that the router is reachable, and whether it expects a BGP password from this director" +
-				multihop}
+			"check that the router is reachable, and whether it expects a BGP password from this director" + ttl}
 	}
 	if errno, ok := errors.AsType[syscall.Errno](err); ok { // without the port, which differs in each attempt
 		return problem{"connection failed: " + errno.Error(), "check this host's routes and firewall"}

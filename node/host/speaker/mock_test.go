@@ -44,10 +44,10 @@ func greeting(offered ...bgp.Family) []byte {
 
 // update announces one address, which is in its last four bytes.
 func update() []byte {
-	r := route{announce.Route{VIP: extraVIP}, router4}
+	r := route{announce.Route{VIP: extraVIP}, router4, 0}
 	path := bgp.NewPathAttributeAsPath([]bgp.AsPathParamInterface{
 		bgp.NewAs4PathParam(bgp.BGP_ASPATH_ATTR_TYPE_SEQ, []uint32{65000})})
-	return serialize(bgp.NewBGPUpdateMessage(nil, append(r.path(communities{}, false).Attrs, path), r.prefix()))
+	return serialize(bgp.NewBGPUpdateMessage(nil, append(r.path(communities{}, settings{identity: identity{remoteAS: 1}}).Attrs, path), r.prefix()))
 }
 
 // mock starts the worker, and returns the router's end of its connection.

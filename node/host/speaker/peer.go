@@ -37,13 +37,17 @@ type settings struct {
 	routerID              netip.Addr
 	password              string
 	ttl                   int
+	minTTL                int // 0 without ttl_security
 	holdTime, restartTime time.Duration
 }
 
 func newSettings(p announce.Plan, n announce.Neighbor) settings {
 	s := settings{identity: identity{n.Addr, n.Source, p.LocalAS, n.RemoteAS}, routerID: p.RouterID,
 		password: string(n.Password), ttl: max(n.Multihop, 1), holdTime: p.HoldTime, restartTime: p.GracefulRestart}
-	if s.internal() {
+	if n.TTLSecurity {
+		s.minTTL = 256 - s.ttl
+	}
+	if s.internal() || n.TTLSecurity {
 		s.ttl = 255
 	}
 	return s

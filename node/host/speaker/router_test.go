@@ -85,11 +85,15 @@ func TestAttributes(t *testing.T) {
 		l.send()
 		shows([]string{"metric 99,"}, []string{"med: 99\n"})
 
+		l.plan.Routes[0].Settled, l.plan.PrependDemoted = true, 2
+		l.send()
+		shows([]string{"  4200000001 4200000001\n"}, []string{"path: 4200000001 4200000001\n"})
 		l.mu.Lock()
 		l.repeated = nil
 		l.mu.Unlock()
 		time.Sleep(announce.OrphanedAfter)
-		shows([]string{"metric 30099,", "graceful-shutdown"}, []string{"med: 30099\n", "(65535,0)"})
+		shows([]string{"metric 30099,", "graceful-shutdown", "  4200000001 4200000001 4200000001\n"},
+			[]string{"med: 30099\n", "(65535,0)", "path: 4200000001 4200000001 4200000001\n"})
 		l.send()
 		shows([]string{"metric 99,"}, []string{"med: 99\n"})
 
@@ -119,7 +123,7 @@ func TestInternalIPv6(t *testing.T) {
 		l.session(0, up)
 		check(l, l.watch(l.router, vip4).Await(patience, director4))
 		check(l, l.watch(l.router, vip6).Await(patience, director6))
-		l.plan.Routes[1].Demoted = true
+		l.plan.Routes[1].Demoted, l.plan.PrependDemoted = true, 2
 		l.send()
 		if kind == routerlab.FRR {
 			l.shows(r, "show bgp ipv6 "+vip6.String(), "localpref 0,", "graceful-shutdown")
@@ -198,4 +202,33 @@ func TestTwoRouters(t *testing.T) {
 		check(l, nearRoute.Await(patience))
 		check(l, l.worker.Wait())
 	})
+}
+
+func TestLinkLocalWithTTLSecurity(t *testing.T) {
+	eachRouter(t, func(l *lab, kind routerlab.Kind) {
+		ours, theirs := addr("169.254.7.2"), addr("169.254.7.1")
+		l.run(l.director, "ip address add 169.254.7.2/30 dev eth0")
+		l.run(l.router, "ip address add 169.254.7.1/30 dev eth0")
+		r := l.startRouter(l.router, kind, routerlab.Neighbor{Addr: ours, AS: 65010, TTLSecurity: true})
+		l.plan.Neighbors[0].Addr = netip.AddrPortFrom(theirs, 179)
+		l.start()
+		l.session(0, func(s announce.Session) bool { return strings.Contains(s.Todo, "set ttl_security") })
+		l.plan.Neighbors[0].TTLSecurity = true
+		l.send()
+		if kind == routerlab.BIRD { // it never saw the first connection close, and refuses others for minutes
+			l.session(0, func(s announce.Session) bool { return s.Up || says("closed the connection")(s) })
+			l.shows(r, "restart n0")
+		}
+		check(l, l.watch(l.router, vip4).Await(patience, ours))
+		check(l, l.watch(l.router, vip6).Await(patience, director6))
+	})
+}
+
+// A router without TTL security sends a low TTL, like a distant host.
+func TestTTLSecurityRefusesLowTTL(t *testing.T) {
+	l := newLab(t)
+	l.startRouter(l.router, routerlab.BIRD, routerlab.Neighbor{Addr: director4, AS: 65010})
+	l.plan.Neighbors[0].TTLSecurity = true
+	l.start()
+	l.session(0, func(s announce.Session) bool { return strings.Contains(s.Todo, "ttl_security needs") })
 }

@@ -18,6 +18,7 @@ import (
 type route struct {
 	announce.Route
 	nextHop netip.Addr
+	prepend int // repetitions of the local AS
 }
 
 // load makes GoBGP's table match a plan. It leaves out routes without a next hop.
@@ -32,17 +33,17 @@ func (e *engine) load(plan announce.Plan) error {
 	var added, removed []*apiutil.Path
 	wanted, retag := make(map[netip.Addr]route, len(plan.Routes)), !slices.Equal(plan.Communities, e.communities)
 	for _, planned := range plan.Routes {
-		r := route{planned, e.nextHops[familyOf(planned.VIP)]}
+		r := route{planned, e.nextHops[familyOf(planned.VIP)], e.prepend(plan, planned)}
 		if !r.VIP.IsValid() || !r.nextHop.IsValid() {
 			continue
 		}
 		if wanted[r.VIP] = r; retag || e.loaded[r.VIP] != r {
-			added = append(added, r.path(tags, e.internal()))
+			added = append(added, r.path(tags, e.settings))
 		}
 	}
 	for vip, r := range e.loaded {
 		if _, ok := wanted[vip]; !ok {
-			removed = append(removed, r.path(tags, e.internal()))
+			removed = append(removed, r.path(tags, e.settings))
 		}
 	}
 	e.loaded, e.communities = wanted, plan.Communities
@@ -53,6 +54,17 @@ func (e *engine) load(plan announce.Plan) error {
 		err = errors.Join(err, e.server.DeletePath(apiutil.DeletePathRequest{Paths: removed}))
 	}
 	return err
+}
+
+func (s settings) prepend(plan announce.Plan, r announce.Route) int {
+	switch {
+	case s.internal(): // the router would reject a path with its own AS
+	case r.Demoted:
+		return plan.PrependDemoted
+	case r.Settled:
+		return 1
+	}
+	return 0
 }
 
 // lacks reports whether the session cannot carry a family's routes, whether or not there are any.
@@ -101,14 +113,18 @@ func (r route) prefix() []bgp.PathNLRI {
 	return []bgp.PathNLRI{{NLRI: prefix}}
 }
 
-func (r route) path(tags communities, internal bool) *apiutil.Path {
+func (r route) path(tags communities, s settings) *apiutil.Path {
 	hop, _ := bgp.NewPathAttributeNextHop(r.nextHop) // load has checked it; GoBGP converts it for IPv6
 	attrs := []bgp.PathAttributeInterface{bgp.NewPathAttributeOrigin(bgp.BGP_ORIGIN_ATTR_TYPE_IGP), hop,
 		bgp.NewPathAttributeMultiExitDisc(r.MED)}
+	if r.prepend > 0 { // GoBGP adds the AS once more
+		attrs = append(attrs, bgp.NewPathAttributeAsPath([]bgp.AsPathParamInterface{
+			bgp.NewAs4PathParam(bgp.BGP_ASPATH_ATTR_TYPE_SEQ, slices.Repeat([]uint32{s.localAS}, r.prepend))}))
+	}
 	if r.Demoted {
 		tags.standard = append(slices.Clip(tags.standard), uint32(bgp.COMMUNITY_PLANNED_SHUT))
 	}
-	if r.Demoted && internal {
+	if r.Demoted && s.internal() {
 		attrs = append(attrs, bgp.NewPathAttributeLocalPref(0))
 	}
 	if len(tags.standard) > 0 {

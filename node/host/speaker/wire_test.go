@@ -49,7 +49,8 @@ func FuzzCommunities(f *testing.F) {
 		if (err == nil) != (len(c.standard)+len(c.large) == 1) {
 			t.Errorf("%v, %v", c, err)
 		}
-		serialize(bgp.NewBGPUpdateMessage(nil, route{announce.Route{VIP: vip4}, director4}.path(c, true).Attrs, nil))
+		serialize(bgp.NewBGPUpdateMessage(nil, route{announce.Route{VIP: vip4}, director4, 0}.path(c, settings{}).Attrs,
+			nil))
 	})
 }
 
