@@ -23,7 +23,9 @@ func TestECMPHealth(t *testing.T) {
 	for _, router := range routers {
 		ecmpCase{"cuts", router, 3, []demo.Service{ecmpDR}}.run(t, func(l *ecmpLab) {
 			l.start("")
-			l.loseOneServer()
+			if testenv.Soak() { // otherwise the scenario active-active-partial covers it
+				l.loseOneServer()
+			}
 			conns := l.openSynced()
 			l.loseServers(conns)
 			l.losePeers(conns)
