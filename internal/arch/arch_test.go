@@ -92,7 +92,7 @@ var layer = map[string][]string{
 		"node", "cluster", "cluster/flows", "cluster/holder", "ipvs"},
 	"cmd/clusterbgp":     {"node/host/supervisor", "node/host/speaker", "internal/buildinfo"},
 	"internal/routerlab": {"sim/netns"},
-	"node/host/speaker":  {"node/host/supervisor", "node/announce"},
+	"node/host/speaker":  {"node/host/supervisor", "node/announce", "node/host/internal/ownaddr"},
 	"sim/wire":           {},
 	"sim/scenario":       {"internal/textfile", "sim/wire", "node", "vrrp"},
 	"sim": {"node/announce", "checker", "cluster", "cluster/flows", "cluster/holder", "cluster/replica",

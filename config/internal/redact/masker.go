@@ -214,7 +214,8 @@ func (l *lineMasker) isPassword(word, rest string) bool {
 
 func isNeighborSetting(word string) bool {
 	switch word {
-	case "neighbor", "remote_as", "port", "source_ip", "multihop", "bfd", "bfd_interval", "bfd_multiplier":
+	case "neighbor", "remote_as", "port", "source_ip", "multihop", "ttl_security", "bfd", "bfd_interval",
+		"bfd_multiplier":
 		return true
 	}
 	return false

@@ -226,10 +226,10 @@ func (w *worker) Configure(c *config.Config) {
 		w.notifiers.Scripts.Spawn.Tid)
 	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.VRRP.V, w.mib, keepalived.MIBGlobal, keepalived.MIBVRRP)
 	w.notifiers.Configure(c, w.cfg.Generations != nil, c.Global.NotifyFifo, c.Global.VRRPNotifyFifo)
+	w.vips.Store(frame.VirtualAddresses(c)) // before BFD chooses its source address
 	w.bfd.ConfigureBGP(c.Cluster.BGP)
 	w.poller.Configure(c)
 	w.loop.AdaptTimers(c)
-	w.vips.Store(frame.VirtualAddresses(c))
 	w.fence.Configure(c, w.cfg.Clustered())
 	w.install.Pace(neigh.PacesOf(c))
 	style, left := nft.TableStyleOf(c.Global), ""
