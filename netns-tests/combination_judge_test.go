@@ -38,7 +38,7 @@ const (
 	// which share a CPU need to react.
 	labSlack = time.Second
 	// changeOver is for how long SYNs may need repeating when a VIP moves without a fault: the old owner lets go
-	// at the new owner's first advert, which precedes its announcement. All those requests must be served.
+	// at the new owner's first advert, which precedes its announcement.
 	changeOver = 500 * time.Millisecond
 	// siteSettles is how long a site may take to serve all clients and to say so.
 	siteSettles = 90 * time.Second
@@ -242,9 +242,6 @@ func (j *siteJudge) awaitAlarm() {
 func (j *siteJudge) judgeRequests(v siteVIP, p promise, moved bool, end time.Time) {
 	j.await("the requests end", poll.True(func() bool { return !j.loads[v].Pending(end) }))
 	requests := slices.DeleteFunc(j.loads[v].Since(j.since), func(e lab.Exchange) bool { return !e.Sent.Before(end) })
-	if moved && !j.keepsConnections(v) { // a request is a connection too: these were open at the move
-		requests = slices.DeleteFunc(requests, func(e lab.Exchange) bool { return errors.Is(e.Err, lab.ErrBroken) })
-	}
 	seen := lab.Summarize(requests, j.interval)
 	if seen.Lost == 0 {
 		return
@@ -252,7 +249,11 @@ func (j *siteJudge) judgeRequests(v siteVIP, p promise, moved bool, end time.Tim
 	outage := seen.LastLost.Sub(seen.FirstLost) + j.interval
 	text := fmt.Sprintf("%v lost %d of %d requests in %v from %s (%v)", v.addr, seen.Lost, seen.Sent,
 		outage.Round(time.Millisecond), seen.FirstLost.Format("15:04:05.000"), seen.LastError)
-	failed := slices.ContainsFunc(requests, func(e lab.Exchange) bool { return e.Err != nil && !errors.Is(e.Err, lab.ErrSYNLost) })
+	// A request that is open at a move is a connection that is not synced. For IPVS, clusterd suppresses its
+	// reset until it is, but that needs nftables, which a guest lacks.
+	failed := slices.ContainsFunc(requests, func(e lab.Exchange) bool {
+		return e.Err != nil && !errors.Is(e.Err, lab.ErrSYNLost) && !errors.Is(e.Err, lab.ErrBroken)
+	})
 	if p.outage == 0 && (failed || !moved || outage > changeOver+seen.Pause) || outage > p.outage+labSlack+seen.Pause {
 		j.violated("%s; the manual allows %v", text, p.outage)
 	} else if p.outage != siteSettles {
