@@ -47,8 +47,9 @@ func (s *combinedSite) scriptInterval() time.Duration {
 	return time.Second
 }
 
-// formSite builds the lab, and returns when the directors run the configuration.
-func formSite(t *testing.T, c combination) *combinedSite {
+// formSite builds the lab, and returns when the directors run the configuration. They run a release if
+// one is named, and otherwise this tree.
+func formSite(t *testing.T, c combination, release string) *combinedSite {
 	s := &combinedSite{world: openWorld(t, netns.Options{IPv6: !c.has(ipv4Only)}), combination: c,
 		file: siteFile{directors: []string{"d1", "d2"}}, stopServing: map[string]func(){}, down: map[string]bool{}}
 	s.check(s.stop()) // a capture of many minutes would fill the memory
@@ -71,6 +72,9 @@ func formSite(t *testing.T, c combination) *combinedSite {
 	}
 	for _, d := range s.file.directors {
 		s.boot(d)
+		if release != "" {
+			s.install(d, filepath.Join(os.Getenv(binEnv), release))
+		}
 	}
 	if c.has(standalonePair) {
 		s.writeFile()

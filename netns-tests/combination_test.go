@@ -25,7 +25,8 @@ const (
 // shortCombinations are the cases outside a soak. No actions means all.
 var shortCombinations = map[string]string{
 	"witness-plain-ipv4-raft-leases-nopreempt-unicast-notify": "",
-	"trio-bgp-dual-raft-vmac":                                 "",
+	"trio-bgp-dual-raft-vmac-group":                           "session-loss,upgrade,restart-bgp,reboot,drain,power-loss,failover",
+	"pair-lvs-dual-raft":                                      "upgrade,power-loss,drain",
 }
 
 // Sites that combine features take actions in random order, and clients judge the outcome. See README.md.
@@ -50,7 +51,7 @@ func TestCombinations(t *testing.T) {
 			} else {
 				t.Parallel()
 				needLab(t)
-				occupy(t, inNamespaces, 5*time.Minute)
+				occupy(t, inNamespaces, 3*time.Minute)
 			}
 			runCombination(t, c, seed, actions)
 		})
@@ -104,7 +105,7 @@ func runCombination(t *testing.T, c combination, seed uint64, names string) {
 				seedEnv, seed, sitesEnv, c, actionsEnv, cmp.Or(strings.Join(taken, ","), "push"))
 		}
 	})
-	s := formSite(t, c)
+	s := formSite(t, c, "")
 	s.startJudge()
 	for _, a := range actions {
 		taken = append(taken, a.name)

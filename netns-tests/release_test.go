@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -98,6 +99,21 @@ func TestUpgradeFromRelease(t *testing.T) {
 		t.Run(release, func(t *testing.T) { upgradeFrom(t, release) })
 	}
 	t.Run("join", secondReleaseJoins)
+	t.Run("leases", upgradeWithLeases)
+}
+
+// A leased VIP stays with its owner, although the release's vrrp worker leaves no record of its lease.
+func upgradeWithLeases(t *testing.T) {
+	t.Parallel()
+	needReleases(t)
+	needLab(t)
+	occupy(t, inNamespaces, estimate(t))
+	s := formSite(t, parseCombination("trio-plain-dual-raft-leases-nopreempt-notify"), thirdRelease)
+	s.startJudge()
+	for _, d := range []string{s.owner(), s.backup(rand.New(rand.NewPCG(1, 1)))} {
+		s.install(d, os.Getenv(binEnv))
+		s.judge.step("upgrade "+d, promise{watch: restartWatch}, func() { s.check(s.director(d).Upgrade(s.ctx)) })
+	}
 }
 
 func upgradeFrom(t *testing.T, release string) {
