@@ -137,6 +137,7 @@ func (d *decoder) finishRealServer(v *VirtualServer, r *RealServer) {
 	inherit(&r.DelayBeforeRetry, time.Second, v.DelayBeforeRetry)
 	inherit(&r.DelayLoop, v.DelayLoop.V)
 	inherit(&r.Warmup, r.DelayLoop.V, v.Warmup)
+	written := r.Port.V // as in keepalived, the checks keep this port
 	if r.LBKind.V != "NAT" && r.Port.V != v.Port.V && v.Addr.Set {
 		d.otherPort(r.Port, v, r.LBKind.V, "real_server")
 		r.Port.V = v.Port.V
@@ -152,7 +153,7 @@ func (d *decoder) finishRealServer(v *VirtualServer, r *RealServer) {
 			retry = 0
 		}
 		inherit(&k.ConnectIP, r.Addr.V)
-		inherit(&k.ConnectPort, r.Port.V)
+		inherit(&k.ConnectPort, cmp.Or(written, r.Port.V))
 		inherit(&k.ConnectTimeout, r.ConnectTimeout.V)
 		inherit(&k.Retry, retry, r.Retry, v.Retry)
 		inherit(&k.DelayBeforeRetry, pause, r.DelayBeforeRetry, v.DelayBeforeRetry)
