@@ -129,7 +129,7 @@ func (t *Tracker) Disable(detail string) bool {
 // count changes the verdict when it was contradicted so often in a row.
 func (t *Tracker) count(got Health, need int, detail string) bool {
 	if got == t.health {
-		t.streak = 0
+		t.streak, t.detail = 0, detail // a script may go on failing for another reason
 		return false
 	}
 	if t.streak++; t.streak < need {

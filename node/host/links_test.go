@@ -75,13 +75,15 @@ func TestVIPCopiedToBridge(t *testing.T) {
 	b.awaitBackup(t)
 	logs := func() string { return "a:\n" + a.log.String() + "b:\n" + b.log.String() }
 
-	// The VIP goes first, so the host's own address becomes its secondary.
+	// The VIP goes first, so the host's own address becomes its secondary. Some plug-ins leave the port's
+	// addresses in place, as on a.
 	plugIn := func(d *director, n byte) [6]byte {
 		d.run(t, fmt.Sprintf(`echo 0 >/proc/sys/net/ipv4/conf/all/promote_secondaries
 			ip link add cni0 address 02:00:00:00:09:0%[1]d type bridge; ip link set cni0 up
 			echo 0 >/proc/sys/net/ipv4/conf/cni0/promote_secondaries
 			ip link set eth0 master cni0
-			ip addr add %[2]s/24 dev cni0; ip addr add 10.9.0.%[1]d/24 dev cni0; ip -4 addr flush dev eth0`, n, vip))
+			ip addr add %[2]s/24 dev cni0; ip addr add 10.9.0.%[1]d/24 dev cni0
+			[ %[1]d = 1 ] || ip -4 addr flush dev eth0`, n, vip))
 		d.awaitLog(t, "Entering FAULT")
 		return [6]byte{2, 0, 0, 0, 9, n}
 	}

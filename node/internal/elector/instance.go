@@ -240,6 +240,9 @@ func (i *instance) currentFaults(e *Elector) []vrrp.FaultCause {
 				Detail: l.notListening[i.socket()]})
 		case name == i.cfg.Interface.V && !e.source(i).IsValid():
 			faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonNoAddress, Detail: i.noSource() + l.portNote()})
+		case name == i.cfg.Interface.V && i.bridged(e):
+			faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonNoSocket,
+				Detail: "adverts cannot be received on " + name + l.portNote()})
 		}
 	}
 	return faults

@@ -44,6 +44,14 @@ func (l *link) portNote() string {
 		l.Name, l.Masters[len(l.Masters)-1])
 }
 
+// bridged reports whether the instance's interface has become a port of a bridge or bond that has taken over
+// its addresses. The port may keep them too, but it receives no adverts any more.
+func (i *instance) bridged(e *Elector) bool {
+	source := e.source(i)
+	return slices.ContainsFunc(e.links[i.cfg.Interface.V].Masters,
+		func(name string) bool { return e.links[name].has(source) })
+}
+
 // holders yields the interfaces that have a VIP and answer for it, each with stray.port. It must be cheap,
 // even for thousands of VIPs.
 func (i *instance) holders(e *Elector, v config.Address) iter.Seq2[*link, *link] {

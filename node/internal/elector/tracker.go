@@ -188,6 +188,13 @@ func (e *Elector) tracked(kind vrrp.TrackKind, name string, take func(*tracker) 
 }
 
 func (e *Elector) scriptResult(ev event.ScriptResult) {
+	if t := e.tracker(vrrp.TrackScript, ev.Script); t != nil && t.Health() == vrrp.HealthBad {
+		defer func(was string) {
+			if t.Health() == vrrp.HealthBad && t.Detail() != was {
+				e.evaluate() // so that the status has its latest output
+			}
+		}(t.Detail())
+	}
 	e.tracked(vrrp.TrackScript, ev.Script, func(t *tracker) bool {
 		t.running, t.exit = false, ev.ExitCode
 		if ev.Disabled {
