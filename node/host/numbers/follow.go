@@ -54,13 +54,19 @@ func Follow(ctx context.Context, list, fresh []*config.TrackFile, policy *script
 			}
 		}
 	}
-	for _, t := range fresh {
-		trouble("init_file of track_file "+t.Name, initFile(t, policy))
-	}
+	fresh = slices.Clone(fresh)
 	last := map[string]int{}
 	tick := time.NewTicker(lookAgain)
 	defer tick.Stop()
 	for {
+		fresh = slices.DeleteFunc(fresh, func(t *config.TrackFile) bool { // its directory may appear later
+			var err error
+			if _, missing := os.Lstat(t.File.V); len(last) == 0 || missing != nil { // overwrite only at the start
+				err = initFile(t, policy)
+			}
+			trouble("init_file of track_file "+t.Name, err)
+			return err == nil
+		})
 		watch()
 		for _, t := range list {
 			n, err := 0, policy.Reads(t.File.V)
