@@ -67,10 +67,10 @@ func TestBounded(t *testing.T) {
 		bomb += fmt.Sprintf("$L%d= \\\n $L%d \\\n $L%d\n", i+1, i, i)
 	}
 	for _, tc := range []struct{ name, text, code string }{
-		{"ten MB of braces", strings.Repeat("{", 10<<20), "line-too-long"},
-		{"ten MB of lines with a brace", strings.Repeat("{\n", 5<<20), "too-deep"},
+		{"ten MB of braces", strings.Repeat("{", 10<<20), "too-large"},
+		{"ten MB of lines with a brace", strings.Repeat("{\n", 5<<20), "too-large"},
 		{"ten MB of open blocks", strings.Repeat("vrrp_instance a {\n", 10<<20/18), "too-many-errors"},
-		{"ten MB of closing braces", strings.Repeat("}\n", 5<<20), "too-many-errors"},
+		{"ten MB of closing braces", strings.Repeat("}\n", 5<<20), "too-large"},
 		{"three MB of braces", strings.Repeat("{", 3<<20), "line-too-long"},
 		{"nested", strings.Repeat("a {\n", 500_000), "too-deep"},
 		{"pairs", strings.Repeat("{}\n", 500_000), "too-many-errors"},

@@ -100,9 +100,9 @@ func (k *Keyword) WarnsAsDeprecated() bool {
 
 // FindObsolete returns the entry for a word in the block at path, or nil.
 func FindObsolete(path, word string) *Obsolete {
-	for i := range ObsoleteWords {
-		if o := &ObsoleteWords[i]; o.Word == word && lex.HasField(o.Blocks, path) {
-			return o
+	for _, o := range ObsoleteWords {
+		if o.Word == word && lex.HasField(o.Blocks, path) {
+			return &o
 		}
 	}
 	return nil

@@ -347,7 +347,7 @@ func TestInheritance(t *testing.T) {
 	dead.died = "killed by signal 9 (killed)"
 	is(dead, envInherits+"=reload", envDied+"=killed by signal 9 (killed)", envCrashes+"=3", envProbation+"=1m0s")
 	w.Upgraded = true
-	is(&child{}, envInherits+"=all")
+	is(&child{}, envInherits+"=all", envUpgraded+"=1")
 }
 
 // A worker whose own program is not there is no reason for the others to end; it runs as soon as it
