@@ -175,7 +175,8 @@ func TestStateFixtures(t *testing.T) {
 		commit            string
 		tokens, rs, users bool // releases with users also have drain
 		// schema is the least version: 6 if generation 3 has more than 16 MiB, 7 if it has "flows off" in a service.
-		schema int
+		schema    int
+		variables bool
 	}{
 		{commit: "506b534"},
 		{commit: "cdc031ae", tokens: true, rs: true},
@@ -187,6 +188,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "c58fca19", tokens: true, rs: true, users: true, schema: 6},
 		{commit: "25d85773", tokens: true, rs: true, users: true},
 		{commit: "820346c2", tokens: true, rs: true, users: true, schema: 7},
+		{commit: "b31e7201", tokens: true, rs: true, users: true, schema: 7, variables: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
@@ -224,6 +226,12 @@ func TestStateFixtures(t *testing.T) {
 				}
 				if me, err := contextClient(t, c).Me(t.Context()); err != nil || me.Role != api.Operator {
 					t.Errorf("alice: %+v %v", me, err)
+				}
+			}
+			if kv, _ := cluster.LocalKey(ms[2].server.store.Current(), rules.KeyVariables); tc.variables {
+				var got api.Variables
+				if err := json.Unmarshal(kv.Value, &got); err != nil || got["primary"] != "d1" {
+					t.Errorf("the variables are %s: %v", kv.Value, err)
 				}
 			}
 			if tc.tokens {

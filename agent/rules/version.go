@@ -28,7 +28,7 @@ const (
 	// BGP is the version that a push with a bgp block needs. It keeps releases without BGP out of the
 	// cluster; the stored format is the same.
 	BGP = 6
-	// NewFeatures does the same for what config.Config.NewFeature names.
+	// NewFeatures does the same for what config.Config.NewFeature names, and for KeyVariables.
 	NewFeatures = 7
 )
 
