@@ -47,9 +47,11 @@ func (l *link) portNote() string {
 // bridged reports whether the instance's interface has become a port of a bridge or bond that has taken over
 // its addresses. The port may keep them too, but it receives no adverts any more.
 func (i *instance) bridged(e *Elector) bool {
-	source := e.source(i)
-	return slices.ContainsFunc(e.links[i.cfg.Interface.V].Masters,
-		func(name string) bool { return e.links[name].has(source) })
+	port := e.links[i.cfg.Interface.V]
+	return slices.ContainsFunc(port.Masters, func(name string) bool {
+		return slices.ContainsFunc(prefixes(port.Link),
+			func(p netip.Prefix) bool { return e.links[name].has(p.Addr()) && !i.lists(p.Addr()) })
+	})
 }
 
 // holders yields the interfaces that have a VIP and answer for it, each with stray.port. It must be cheap,
