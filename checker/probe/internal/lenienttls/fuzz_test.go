@@ -168,7 +168,7 @@ func (s *scriptedServer) Write(b []byte) (int, error) {
 			}
 		}
 	}
-	return len(b), nil
+	return len(b), nil //nolint:nilerr // a record that the script cannot read is still written
 }
 
 // runScript returns what the client reads.
