@@ -114,6 +114,9 @@ chain out { type nat hook output priority -100; %[1]s daddr %[2]s dnat to %[3]s;
 	expect("before the fence closes", client, vip.String(), true)
 	if timed {
 		hosttest.Must(t, f.Silence(vips))
+		if oldkernel.Simulated() != "" {
+			time.Sleep(3 * expireSoon) // removal is by expiry, and the kernel's clock ticks coarsely
+		}
 		expect("a local client", "", vip.String(), false)
 	} else {
 		announce(t, vip)
