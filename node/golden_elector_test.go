@@ -37,6 +37,9 @@ func (d *director) electorVerb(c *command) bool {
 		d.e.Step(d.now, ev)
 	case "recovered":
 		ev := Recovered{Alive: d.now - time.Duration(c.number("silent_ms", 100))*time.Millisecond}
+		if c.HasArg("due_ms") {
+			ev.Due = ev.Alive + time.Duration(c.number("due_ms", 0))*time.Millisecond
+		}
 		for _, a := range c.CmdArgs {
 			if a.Key == "vip" {
 				for _, v := range a.Vals {

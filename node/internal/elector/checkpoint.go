@@ -137,9 +137,7 @@ func (i *instance) adoption(e *Elector) adoption {
 	if i.started || !i.start.inherited || !i.stillOnHost(e) {
 		return adoptNever
 	}
-	// The last advert may be one interval older than the last sign of life.
-	if i.start.listenUntil == 0 &&
-		(e.now-e.recovered.Alive < i.m.MasterDownInterval()-i.cfg.AdvertInt.V || i.hasLease(e) && !i.rx.from.IsValid()) {
+	if i.start.listenUntil == 0 && (i.stillAwaited(e) || i.hasLease(e) && !i.rx.from.IsValid()) {
 		return adoptNow
 	}
 	if e.otherDaemon.name != "" || slices.ContainsFunc(i.movesWith(), func(m *instance) bool { return m.givesUp(e) }) {
@@ -152,6 +150,15 @@ func (i *instance) adoption(e *Elector) adoption {
 		return adoptLater
 	}
 	return adoptNow
+}
+
+// stillAwaited reports whether the backups are still waiting for the previous worker's next advert.
+func (i *instance) stillAwaited(e *Elector) bool {
+	r, interval := &e.recovered, i.cfg.AdvertInt.V
+	// The last advert may be one interval older than the last sign of life, but not older than that before
+	// the worker's deadline. A backup's skew time may be near zero.
+	return e.now-r.Alive < i.m.MasterDownInterval()-interval ||
+		r.Due <= r.Alive+interval && e.now-r.Due < i.m.MasterDownInterval()-i.m.SkewTime()-interval
 }
 
 // resumes reports whether the instance is continuing as MASTER after so short a silence that nobody can

@@ -42,6 +42,7 @@ type Remember struct{}
 // MASTER continues as MASTER unless another router has taken over; everything else is removed.
 type Recovered struct {
 	Alive time.Duration // its last sign of life
+	Due   time.Duration // its Deadline at that instant, before which no advert was due; 0 if unknown
 	Held  []Held
 	// Unfinished lists the Notify.Subject of notify scripts that were killed with that worker. An instance
 	// that continues as MASTER runs them again.

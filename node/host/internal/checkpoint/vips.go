@@ -17,7 +17,7 @@ import (
 )
 
 // VIPs is the vrrp worker's checkpoint: the addresses it holds (vrrp-held.json) and when it was last
-// alive (vrrp-alive, eight bytes). The boot ID covers run directories that survive a reboot.
+// alive (vrrp-alive: Recovered.Alive and Due, eight bytes each). The boot ID covers run directories that survive a reboot.
 type VIPs struct {
 	dir      string
 	alive    *os.File
@@ -33,7 +33,7 @@ type VIPs struct {
 	signed   atomic.Pointer[map[string]time.Duration] // node.Recovered.Signed, saved with the list
 }
 
-const beatSize = 8 // bytes of the heartbeat timestamp
+const beatSize = 8 // bytes of an instant
 
 func alivePath(dir string) string { return filepath.Join(dir, "vrrp-alive") }
 
@@ -92,21 +92,23 @@ func (c *VIPs) Recover() (node.Recovered, error) {
 	c.left = h.Table
 	c.signed.Store(&h.Signed)
 	found := node.Recovered{Held: h.Held, Signed: h.Signed, Leases: c.leases.read()}
-	var at [beatSize]byte
-	if n, _ := c.alive.ReadAt(at[:], 0); n == len(at) { // or it died before its first heartbeat
-		found.Alive = time.Duration(binary.LittleEndian.Uint64(at[:]))
-	}
+	var at [2 * beatSize]byte // what is missing is 0: it died before its first heartbeat, or is an older release
+	_, _ = c.alive.ReadAt(at[:], 0)
+	found.Alive = time.Duration(binary.LittleEndian.Uint64(at[:]))
+	found.Due = time.Duration(binary.LittleEndian.Uint64(at[beatSize:]))
 	return found, nil
 }
 
 // beat records that the worker is alive, with one write to the page cache.
-func (c *VIPs) beat(now time.Duration) {
+func (c *VIPs) beat(now time.Duration, e *node.Elector) {
 	if now-c.beaten < beatEvery {
 		return
 	}
 	c.beaten = now
-	var at [beatSize]byte
+	var at [2 * beatSize]byte
+	due, _ := e.Deadline()
 	binary.LittleEndian.PutUint64(at[:], uint64(now))
+	binary.LittleEndian.PutUint64(at[beatSize:], uint64(due))
 	_, _ = nowait.WriteStart(c.fd, at[:]) // a stale heartbeat only causes an election
 }
 
@@ -150,7 +152,7 @@ func (c *VIPs) Update(e *node.Elector) (held []node.Held, changed bool) {
 		return nil, false // the heartbeat only matters with addresses to adopt
 	}
 	now := clock.Instant()
-	c.beat(now)
+	c.beat(now, e)
 	if !c.dirty || now-c.listedAt < 10*c.listCost {
 		return nil, false
 	}

@@ -136,7 +136,7 @@ func (w *worker) recover() {
 		if gap := (clock.Instant() - found.Alive).Round(10 * time.Millisecond); supervisor.AfterUpgrade() {
 			w.loop.Do(func() {
 				w.report.Event(node.Entry{Event: node.EventHostUpgraded,
-					Detail: "clusterd was upgraded in place, and sent no adverts for " + gap.String()})
+					Detail: "clusterd was upgraded in place, and sent no adverts for at least " + gap.String()})
 			})
 		}
 		w.files.Adopted = true
