@@ -138,7 +138,7 @@ func (e *Elector) wantLeases() {
 		next.Number = uint64(max(e.now, 1))
 	}
 	for _, i := range e.instances {
-		waits, l := i.m.Wants(), &i.own.lease
+		waits, l := i.m.Wants() && i.mayAskForLease(e), &i.own.lease
 		// One that has not started may still do so as master.
 		adopts := !i.started && !e.stopped && (i.start.inherited || e.now < i.start.inheritUntil)
 		if !i.leased() || !waits && !adopts && i.m.State() != vrrp.Master {
@@ -171,6 +171,14 @@ func (e *Elector) wantLeases() {
 		e.leases.want = next
 		e.emit(event.WantLeases{Want: next})
 	}
+}
+
+// mayAskForLease makes a sync group take its leases in order: the others follow the first member's. Otherwise
+// two directors could each get some, and wait for each other for ever.
+func (i *instance) mayAskForLease(e *Elector) bool {
+	members := i.movesWith()
+	k := slices.IndexFunc(members, (*instance).leased)
+	return k < 0 || members[k] == i || members[k].hasLease(e)
 }
 
 // saveLeases checkpoints the leases in use. It must precede a WantLeases that gives one up.
