@@ -174,9 +174,13 @@ func (e *Elector) wantLeases() {
 }
 
 // mayAskForLease makes a sync group take its leases in order: the others follow the first member's. Otherwise
-// two directors could each get some, and wait for each other for ever.
+// two directors could each get some, and wait for each other for ever. It asks for none until all members are
+// due, because the owner gives up the whole group at the first request.
 func (i *instance) mayAskForLease(e *Elector) bool {
 	members := i.movesWith()
+	if slices.ContainsFunc(members, func(m *instance) bool { return !m.m.Wants() && m.m.State() != vrrp.Master }) {
+		return false
+	}
 	k := slices.IndexFunc(members, (*instance).leased)
 	return k < 0 || members[k] == i || members[k].hasLease(e)
 }
