@@ -43,7 +43,7 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 	defer lent.Put(g)
 	var out bytes.Buffer
 	stdout := io.Writer(&out)
-	if os.Getenv(keepEnv) != "" { // for somebody who is watching
+	if os.Getenv(keepEnv) != "" { // show the output during the run
 		stdout = io.MultiWriter(&out, t.Output())
 	}
 	argv := []string{testenv.GuestBinary(t), "-test.run=^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$",

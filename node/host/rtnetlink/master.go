@@ -84,7 +84,7 @@ func followVRF(l, parent netlink.Link) (moved bool, err error) {
 	}
 	h := &netlink.Handle{}
 	bridges, is, err := mastersOf(h, l)
-	if err != nil || len(bridges) > 0 { // somebody has put it there on purpose
+	if err != nil || len(bridges) > 0 { // an administrator added it on purpose
 		return false, err
 	}
 	_, want, err := mastersOf(h, parent)

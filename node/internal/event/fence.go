@@ -45,7 +45,7 @@ type WantLeases struct{ holder.Want }
 // Leases answers WantLeases whenever a lease has changed or was renewed.
 type Leases struct{ holder.Holding }
 
-// RememberLeases asks the driver to save Recovered.Leases for the next worker, before it carries out the
+// RememberLeases asks the driver to save Recovered.Leases for the next worker, before it performs the
 // next action. If it cannot, it must discard what it saved earlier.
 type RememberLeases struct{ holder.Holding }
 
