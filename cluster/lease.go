@@ -18,6 +18,10 @@ const (
 	MaxLeases = 4096
 )
 
+// LeaderGap is the longest time without a leader that counts against leases, so that the lease of a leader
+// that died ends on time. A longer outage does not count: holders get the chance to renew first.
+const LeaderGap = 4 * time.Second
+
 // LeaseChange is what a Command does to leases.
 type LeaseChange struct {
 	Kind LeaseKind

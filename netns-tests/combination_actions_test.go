@@ -49,7 +49,6 @@ const (
 	vrrpDown    = 3600 * time.Millisecond // takeover-timing.md
 	fastDown    = 300 * time.Millisecond  // takeover-timing.md
 	leaseDown   = 6100 * time.Millisecond // split-brain.md
-	leaderDown  = 8 * time.Second         // split-brain.md
 	leasedMove  = 100 * time.Millisecond  // split-brain.md
 	handOver    = 600 * time.Millisecond  // operate.md: a clean stop or FAULT costs the skew time
 	sessionHold = 5 * time.Second         // configuration.md, track_service
@@ -139,8 +138,6 @@ func (s *combinedSite) reboot(*rand.Rand) {
 func (s *combinedSite) losePower(*rand.Rand) {
 	d, outage := s.owner(), vrrpDown
 	switch {
-	case s.has(withLeases) && s.has(onRaft) && s.status(d).Leader == d:
-		outage = leaderDown
 	case s.has(withLeases):
 		outage = leaseDown
 	case clustered(s.combination) && s.has(lvsVIP) && !s.has(withNotify, withNopreempt):

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -50,11 +51,14 @@ func (s *replica[M]) setLeader(kv *mvccpb.KeyValue) {
 	s.leader.id, s.leader.rev = id, kv.GetModRevision()
 }
 
-// lead takes the lead when nobody has it, and does what falls to the leader.
+// tick is the interval of the leader's duties.
+const tick = time.Second
+
+// lead takes the lead when nobody has it or lease time has stopped, and does what falls to the leader.
 func (s *replica[M]) lead() {
-	const tick = time.Second
 	var lease clientv3.LeaseID
-	var timed time.Time // when the leases were last told of time; zero: not by this leader
+	var timer leaseTimer
+	var compacting atomic.Bool
 	epoch := uint32(0)
 	var try time.Time // when to take a vacant lead: not all at the same moment. Zero: it is not vacant
 	defer func() {
@@ -67,10 +71,12 @@ func (s *replica[M]) lead() {
 		case <-s.ctx.Done():
 			return
 		case <-time.After(tick):
+		case <-s.renewed:
 		}
 		s.mu.Lock()
 		ready := s.hasQuorum() && s.At.Rev > 0 && !s.wasRemoved()
-		vacant, now := s.leader.rev == 0, s.secret.epoch
+		was, now := s.leader.rev, s.secret.epoch
+		overdue := timer.overdue(ready && s.keys.Elapsed(0) != nil, s.timed)
 		s.mu.Unlock()
 		if !ready {
 			continue
@@ -81,24 +87,31 @@ func (s *replica[M]) lead() {
 			return
 		}
 		if own == 0 {
-			lease = 0 // it has ended
+			if lease != 0 { // the etcd lease is still renewed if another member took the lead
+				s.release(lease)
+				lease = 0
+			}
 			switch {
-			case !vacant:
+			case overdue: // VIPs cannot wait until the dead leader's key expires
+			case was != 0:
 				try = time.Time{}
+				continue
 			case try.IsZero():
 				try = time.Now().Add(rand.N(2 * tick))
-			case time.Now().After(try):
-				if lease = s.grant(); lease != 0 && s.claim(lease, 0) {
-					epoch, timed, try = now, time.Time{}, time.Time{}
-					continue
-				}
+				continue
+			case time.Now().Before(try):
+				continue
+			}
+			if lease = s.grant(); lease == 0 || !s.claim(lease, was) {
 				try = time.Now().Add(rand.N(longestPause))
-				if lease != 0 {
+				if timer.restart(); lease != 0 {
 					s.release(lease)
 					lease = 0
 				}
+				continue
 			}
-			continue
+			// The previous leader's last entry must be applied before the time since then is measured.
+			epoch, try, timer.unsure, own = now, time.Time{}, s.Barrier(s.ctx) != nil, s.leads()
 		}
 		if epoch != now { // for those who have the new secret
 			if s.claim(lease, own) {
@@ -106,8 +119,16 @@ func (s *replica[M]) lead() {
 			}
 			continue
 		}
-		timed = s.tellTime(own, timed)
-		s.compact(own)
+		if own == 0 {
+			continue
+		}
+		s.tellTime(own, &timer)
+		if compacting.CompareAndSwap(false, true) { // a slow snapshot must not stop lease time
+			s.wg.Go(func() {
+				defer compacting.Store(false)
+				s.compact(own)
+			})
+		}
 	}
 }
 
@@ -159,24 +180,4 @@ func (s *replica[M]) claim(lease clientv3.LeaseID, was int64) bool {
 	s.leader = leadership{s.cfg.Self.ID, resp.Header.GetRevision(), resp.Header.GetRevision()}
 	s.mu.Unlock()
 	return true
-}
-
-// tellTime writes how much time has passed since it did so last, at least: a lease must not end
-// early. Between two leaders no time counts.
-func (s *replica[M]) tellTime(own int64, last time.Time) time.Time {
-	began := time.Now()
-	passed := began.Sub(last)
-	if last.IsZero() {
-		passed = 0
-	}
-	s.mu.Lock()
-	b := s.keys.Elapsed(passed)
-	s.mu.Unlock()
-	if b == nil {
-		return time.Time{}
-	}
-	if _, err := s.propose(s.ctx, kindCommand, b, own); err != nil {
-		return time.Time{}
-	}
-	return time.Now()
 }

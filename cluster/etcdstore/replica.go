@@ -39,6 +39,7 @@ type replica[M machine] struct {
 	proposals chan *proposal
 	behind    chan struct{} // run has to read a snapshot
 	wanted    chan struct{} // a request was refused without trying
+	renewed   chan struct{} // the leader has renewed a lease of its own
 
 	// turn is held by who brings the state forward, which may have to ask the etcd. What follows up
 	// to mu is for its holder; at, secret, keys and roster change with mu locked as well.
@@ -61,7 +62,8 @@ type replica[M machine] struct {
 	waiters map[cluster.RequestID]*proposal
 	leader  leadership
 	contact contact
-	dirty   bool // the copy on the disk is older
+	timed   time.Time // when the last LeaseElapse was applied, or the state was loaded
+	dirty   bool      // the copy on the disk is older
 	removed bool
 
 	snapshot  uint64 // index of the last one, as far as this member knows
@@ -74,6 +76,7 @@ func (s *replica[M]) init(cfg Config, a Access, sec secret, fresh func() M) {
 	s.cfg, s.log, s.access, s.secret, s.fresh, s.keys = cfg, cfg.Logger, a, sec, fresh, fresh()
 	s.proposals = make(chan *proposal)
 	s.behind, s.wanted = make(chan struct{}, 1), make(chan struct{}, 1)
+	s.renewed, s.timed = make(chan struct{}, 1), time.Now()
 	s.turn, s.changed = make(chan struct{}, 1), make(chan struct{})
 	s.waiters = map[cluster.RequestID]*proposal{}
 	s.leaderKey = a.Prefix + keyLeader
@@ -230,6 +233,9 @@ func (s *replica[M]) apply(ctx context.Context, at position, size int, body []by
 			s.log.Error("skipped an invalid write to this cluster's data in etcd", "index", at.Index, "error", o.err)
 		} else if failed, ok := o.res.(error); ok {
 			o = outcome{err: failed}
+		}
+		if s.volatile == nil && isElapse(content) {
+			s.timed = time.Now()
 		}
 	case kindMember:
 		o.err = s.putMember(content)

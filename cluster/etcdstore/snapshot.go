@@ -72,6 +72,7 @@ func (s *replica[M]) leap(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	s.state, s.keys, s.secret, s.dirty, s.grown = h.State, keys, sec, true, 0
+	s.timed = time.Now()
 	s.tell()
 	for id, p := range s.waiters {
 		if p.sent > 0 { // whether it is in the snapshot cannot be seen

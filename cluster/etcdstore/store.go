@@ -33,7 +33,7 @@ type Config struct {
 	// Poll, one minute: how often the etcd is asked for what a watch may have missed. After five
 	// minutes without a request it would want the password again.
 	Poll time.Duration
-	// LeaderTTL, 20 s: for how long a member that has died leads.
+	// LeaderTTL, 20 s: for how long a member that has died leads, unless there are leases (leaderSilence).
 	LeaderTTL time.Duration
 
 	usageInterval time.Duration // between two checks of how full the etcd is; tests shorten it
@@ -124,6 +124,10 @@ func (s *Store) Grant(ctx context.Context, ttl time.Duration) (cluster.LeaseID, 
 // KeepAlive implements cluster.Store.
 func (s *Store) KeepAlive(ctx context.Context, id cluster.LeaseID) error {
 	_, err := s.changeLease(ctx, cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: id})
+	if err == nil && s.leads() != 0 {
+		// A renewed lease starts at the next LeaseElapse. If this member dies first, that comes seconds late.
+		notify(s.renewed)
+	}
 	return err
 }
 

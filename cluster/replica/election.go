@@ -54,6 +54,7 @@ func (r *Replica) heard(m *raftpb.Message) {
 		r.successor = successor{}
 	}
 	r.heardAt, r.ledAt, r.led = r.ticks, r.ticks, claim{m.GetFrom(), m.GetTerm()}
+	r.grownAt = r.ticks
 	if m.GetTerm() >= r.patience.term {
 		r.patience.waited = 0
 	}

@@ -72,6 +72,37 @@ func TestLeaseLasts(t *testing.T) {
 	}
 }
 
+// The election after a leader's death does not prolong that leader's lease.
+func TestLeaseOfDeadLeader(t *testing.T) {
+	const ttl = 5 * time.Second
+	for seed := range uint64(30) {
+		l := newLab(t, seed)
+		l.run(4 * time.Second)
+		old := l.leader()
+		do := func(n byte, c cluster.Command) {
+			c.ID = cluster.RequestID{1, n}
+			l.m[old-1].Step(l.now, Propose{ID: c.ID, Data: c.Encode()})
+			l.rest(old)
+			l.run(0)
+		}
+		do(1, cluster.Command{Lease: cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: ttl}})
+		do(2, cluster.Command{Txn: cluster.Txn{Then: []cluster.Op{{Key: "/leased", Value: []byte("x"), Lease: 1}}}})
+		l.run(time.Duration(seed) * 70 * time.Millisecond)
+		do(3, cluster.Command{Lease: cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: 1}})
+		kept := l.now
+		l.run(time.Duration(seed%6) * 250 * time.Millisecond)
+		died := l.now
+		l.cut = func(from, to uint64) bool { return from == old || to == old }
+		for there := true; there && l.now-died < 4*ttl; _, there = keys(l.m[old%3]).Get("/leased") {
+			l.run(50 * time.Millisecond)
+		}
+		if l.now-kept < ttl || l.now-died > ttl+1100*time.Millisecond {
+			t.Errorf("seed %d: the lease ended %v after its renewal and %v after the leader's death", seed,
+				l.now-kept, l.now-died)
+		}
+	}
+}
+
 // TestLeasesOfOthers: a member could end the leases of all others. Only the leader tells the time,
 // and the rules judge the rest.
 func TestLeasesOfOthers(t *testing.T) {

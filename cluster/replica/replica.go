@@ -31,6 +31,7 @@ type Replica struct {
 	beatAt     uint64        // tick of the last heartbeat that this leader has sent
 	workedAt   uint64        // tick of the last entry that was saved
 	timedAt    uint64        // tick up to which the state machine knows of the time that this member has led
+	grownAt    uint64        // last tick at which the log may have grown: a leader was heard, or this member led
 	noLeaderAt uint64        // tick since which there has been none; 0: there is one
 	lost       bool
 	patience   patience
@@ -379,6 +380,9 @@ func (r *Replica) leaderChanged(to uint64) {
 	if to == 0 {
 		r.report(LevelWarn, "cluster has no leader", "term", term)
 		return
+	}
+	if to == r.cfg.Self.ID {
+		r.countElection()
 	}
 	m, _ := r.roster.Find(to)
 	r.report(LevelInfo, "cluster has a leader", "member", to, "name", m.Name, "term", term, "self",

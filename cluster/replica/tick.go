@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+
+	"quorate/cluster"
 )
 
 // restingTicks is the time between two heartbeats when nothing was written for a while, which is
@@ -86,13 +88,14 @@ func (r *Replica) count() error {
 }
 
 // tellTime has a state machine that depends on time learn through the log how much has passed,
-// about once in an election time-out. The ticks of the leader count, and between two leaders none:
-// a lease must not end early, and may end late.
+// about once in an election time-out. The ticks of the leader count, and those of countElection: a
+// lease must not end early, and may end late.
 func (r *Replica) tellTime() error {
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
 		r.timedAt = r.ticks
 		return nil
 	}
+	r.grownAt = r.ticks
 	ticks, every := r.ticks-r.timedAt, uint64(r.cfg.ElectionTicks)
 	if r.cfg.Volatile {
 		every *= 5 // so that the group rests meanwhile
@@ -109,6 +112,20 @@ func (r *Replica) tellTime() error {
 	}
 	r.timedAt = r.ticks
 	return nil
+}
+
+// countElection makes a new leader's first entries count the time since its log last grew. The first one
+// starts the leases that were renewed under the previous leader.
+func (r *Replica) countElection() {
+	gap := time.Duration(r.ticks-r.grownAt)*r.cfg.Tick - r.cfg.Tick
+	if r.grownAt = r.ticks; r.cfg.Volatile || gap <= 0 || gap > cluster.LeaderGap {
+		return
+	}
+	for _, d := range []time.Duration{0, gap} {
+		if e := r.state.Elapsed(d); e == nil || r.rn.Propose(e) != nil {
+			return // leases may end late
+		}
+	}
 }
 
 // leaderAlive is stricter than hasQuorum: what is handed to a leader that has missed a few
