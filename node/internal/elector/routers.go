@@ -40,7 +40,7 @@ type HeardRouter struct {
 }
 
 const (
-	maxRouters = 1024                   // further senders replace the one that has been silent longest
+	maxRouters = 1024                   // further senders replace those that have been silent longest
 	routerAge  = 5 * time.Minute        // a sender is forgotten after this much silence
 	leftAfter  = 10 * time.Second       // from priority 0; a restart takes a few seconds
 	claimDelay = 200 * time.Millisecond // from a claim to its answer
@@ -60,8 +60,10 @@ type sender struct {
 
 // routerTable lists the senders of adverts, in the order of their first packet.
 type routerTable struct {
-	rows  []*routerRow
-	limit rateLimit
+	rows     []*routerRow
+	bySender map[sender]*routerRow
+	fresh    time.Duration // no row reaches routerAge before this instant
+	limit    rateLimit
 }
 
 type routerRow struct {
@@ -79,20 +81,50 @@ type routerRow struct {
 	since, spoke     time.Duration // its latest series of rejected adverts
 }
 
+// row finds or adds a sender. It runs for each rejected packet, so it must not scan the table: a worker
+// that reads more slowly than a flood arrives loses the owner's adverts too.
 func (c *routerTable) row(now time.Duration, key sender) *routerRow {
 	c.age(now)
-	for _, r := range c.rows {
-		if r.sender == key {
-			return r
-		}
+	if r := c.bySender[key]; r != nil {
+		return r
 	}
 	if len(c.rows) >= maxRouters {
-		oldest := slices.MinFunc(c.rows, func(a, b *routerRow) int { return cmp.Compare(a.last, b.last) })
-		c.rows = slices.DeleteFunc(c.rows, func(r *routerRow) bool { return r == oldest })
+		c.evict(maxRouters / 8)
+	}
+	if c.bySender == nil {
+		c.bySender = map[sender]*routerRow{}
 	}
 	r := &routerRow{sender: key, first: now, last: now}
-	c.rows = append(c.rows, r)
+	c.rows, c.bySender[key] = append(c.rows, r), r
 	return r
+}
+
+// evict removes the n senders that have been silent longest.
+func (c *routerTable) evict(n int) {
+	times := make([]time.Duration, len(c.rows))
+	for k, r := range c.rows {
+		times[k] = r.last
+	}
+	slices.Sort(times)
+	limit := times[n-1]
+	ties := n - slices.Index(times, limit)
+	c.remove(func(r *routerRow) bool {
+		if r.last == limit {
+			ties--
+			return ties >= 0
+		}
+		return r.last < limit
+	})
+}
+
+func (c *routerTable) remove(which func(*routerRow) bool) {
+	c.rows = slices.DeleteFunc(c.rows, func(r *routerRow) bool {
+		gone := which(r)
+		if gone {
+			delete(c.bySender, r.sender)
+		}
+		return gone
+	})
 }
 
 // left reports whether a sender no longer uses its VRID.
@@ -101,7 +133,14 @@ func (r *routerRow) left(now time.Duration) bool {
 }
 
 func (c *routerTable) age(now time.Duration) {
-	c.rows = slices.DeleteFunc(c.rows, func(r *routerRow) bool { return now-r.last > routerAge })
+	if now <= c.fresh {
+		return
+	}
+	c.remove(func(r *routerRow) bool { return now-r.last > routerAge })
+	c.fresh = now + routerAge
+	for _, r := range c.rows {
+		c.fresh = min(c.fresh, r.last+routerAge)
+	}
 }
 
 func (e *Elector) heard(ev event.Heard) {
