@@ -116,6 +116,7 @@ func (s *Server) observe(ctx context.Context, wg *sync.WaitGroup) (finish func()
 	}
 	if s.cfg.Watchdog != nil && s.cfg.Standalone == nil {
 		wg.Go(func() { s.monitor.WatchStops(ctx) })
+		wg.Go(func() { s.monitor.WatchQuorum(ctx) })
 	}
 	if s.cfg.MetricsAddress != "" {
 		wg.Go(func() { s.api.ServeMetrics(ctx, s.cfg.MetricsAddress, s.metrics.Serve) })

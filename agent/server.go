@@ -158,7 +158,8 @@ func newServer(cfg Config) (*Server, error) {
 			s.workers.NotifyVRRP(supervisor.Message{Kind: supervisor.KindLeases, Holding: &h})
 		}})
 	s.events = events.New(s.fleet, self.Journal, s.auth.Author)
-	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.connsync.Status,
+	s.fleet.Journals = s.events.Of
+	s.metrics = metrics.Exporter{Status: s.fleet.Status, Node: s.nodeStatus, Flows: s.connsync.Status,
 		Services: s.inspect.LocalServices, Events: self.Journal.Counts, Publish: s.peers.Publish}
 
 	renderer := &push.Renderer{}
@@ -191,7 +192,7 @@ func (s *Server) nodeStatus() api.NodeStatus {
 	id := s.self.ID()
 	st := api.NodeStatus{Name: id.Name, Address: id.Address, Cluster: id.Cluster, Version: s.cfg.Version,
 		Rules: strconv.Itoa(rules.Version), PID: os.Getpid(), Started: s.self.Started, Time: s.self.Now(),
-		CertExpires: identity.CertificateExpiry()}
+		CertExpires: identity.CertificateExpiry(), Journal: s.self.Journal.Mark()}
 	// Changes flow from the store to the disk to the workers. Reading in the opposite order ensures
 	// that no part is ahead of its source, such as a worker running a generation that is not yet
 	// saved.

@@ -10,6 +10,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
@@ -54,7 +55,7 @@ func (a answers) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	if len(b) > most {
 		return nil, Errorf(CodeInternal, "%s%s%d MB for %s", a.member, TooMuch, most>>20,
-			req.URL.Path).WithHint("%s", Intruded(a.member))
+			req.URL.Path).Because(problem.Oversized).WithHint("%s", Intruded(a.member))
 	}
 	res.Body, res.ContentLength = io.NopCloser(bytes.NewReader(cleanTexts(b))), -1
 	res.Status = fmt.Sprint(res.StatusCode, " ", http.StatusText(res.StatusCode))

@@ -20,6 +20,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/internal/control"
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
@@ -125,7 +126,7 @@ func (c *Client) explain(err error) error {
 		if c.socket != "" {
 			host = "this host"
 		}
-		return Errorf(CodeTimeout, "%s has not answered in time", c.what).
+		return Errorf(CodeTimeout, "%s has not answered in time", c.what).Because(problem.TimedOut).
 			WithHint("clusterd may be hung: on %s, run clusterctl doctor. If it is only slow, try again with "+
 				"a larger --timeout", host)
 	case strings.HasPrefix(c.base, "https:") && c.member == "":
@@ -133,9 +134,9 @@ func (c *Client) explain(err error) error {
 			WithHint("check that this host can reach the directors' cluster port (TCP); if the cluster was " +
 				"restored at other addresses, ask an admin for a new context file")
 	case strings.HasPrefix(c.base, "https:"): // another member, not the socket of this host
-		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what,
-			err).WithHint("check that clusterd is running on that member, and that the cluster port (TCP) " +
-			"is open between the members")
+		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what, err).Because(dialFailure(err)).
+			WithHint("check that clusterd is running on that member, and that the cluster port (TCP) " +
+				"is open between the members")
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
 		if pid, file, _ := control.ReadLock(filepath.Dir(c.socket)); file != "" {
 			return errAlone(control.Standalone{PID: pid, File: file})
@@ -149,6 +150,18 @@ func (c *Client) explain(err error) error {
 			err).WithHint("run as root or as a member of the group that owns the socket")
 	}
 	return Errorf(CodeUnreachable, "%s: %v", c.what, err)
+}
+
+func dialFailure(err error) problem.Failure {
+	switch {
+	case errors.Is(err, unix.ECONNREFUSED):
+		return problem.NotListening
+	case errors.Is(err, unix.EHOSTUNREACH):
+		return problem.NoHost
+	case errors.Is(err, unix.ENETUNREACH), errors.Is(err, unix.EADDRNOTAVAIL):
+		return problem.NoRouteHere
+	}
+	return ""
 }
 
 // StateDirInUse is the state directory of the clusterd that has its control socket at that path, or

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"quorate/node"
@@ -109,4 +110,14 @@ type ServiceStatus struct {
 	On    string `json:"on"`
 	Up    int    `json:"up"`
 	Total int    `json:"total"`
+}
+
+// OrderIn finds the override in the detail of a transition.
+//
+// Deprecated: Use node.Entry.Facts.
+func OrderIn(detail string) string {
+	if _, order, ok := strings.Cut(detail, " took over: "); ok {
+		return order
+	}
+	return detail
 }

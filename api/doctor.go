@@ -55,9 +55,9 @@ func MergeExaminations(answers []Answer[doctor.Report]) (all Examinations) {
 }
 
 // examined replaces the advice to run clusterctl doctor, for a reader who has just done that.
-func examined(todo string, r *doctor.Report) string {
-	if !strings.Contains(todo, node.LetThrough) && !strings.Contains(todo, node.LetIn) {
-		return todo
+func examined(c node.Condition, r *doctor.Report) string {
+	if c.Case != node.CaseFirewall {
+		return c.Todo
 	}
 	if slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return strings.HasSuffix(f.Check, "-filter") }) {
 		return "fix the firewall rules, see above"
@@ -69,7 +69,7 @@ func examined(todo string, r *doctor.Report) string {
 // AddConditions puts what status knows to be wrong with a director into a report.
 func AddConditions(r *doctor.Report, list []node.Condition) {
 	for _, c := range list {
-		f := doctor.Finding{Check: string(c.Kind), Harm: doctor.Warning, Found: c.Text, Note: examined(c.Todo, r),
+		f := doctor.Finding{Check: string(c.Kind), Harm: doctor.Warning, Found: c.Text, Note: examined(c, r),
 			Why: "also shown by clusterctl status"}
 		if c.Kind == node.EventPathProbe && c.Critical {
 			f.Note = "run clusterctl doctor on the VIP's owner, and check that the service listens on the VIP"

@@ -17,6 +17,9 @@ func TestConditionsInAnExamination(t *testing.T) {
 	} {
 		r := doctor.Report{Findings: []doctor.Finding{{Check: tt.found, Harm: doctor.Critical}}}
 		c := node.Condition{Kind: node.EventVRRPDeaf, Todo: tt.todo}
+		if tt.todo == node.LetThrough {
+			c.Case = node.CaseFirewall
+		}
 		AddConditions(&r, []node.Condition{c, c}) // as two workers say it
 		if got := r.Findings[1].Note; got != tt.want || len(r.Findings) > 2 {
 			t.Errorf("%q beside %s: %q, want %q", tt.todo, tt.found, got, tt.want)

@@ -1,12 +1,15 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/problem"
+	"quorate/internal/released"
 )
 
 // Code says what kind of error an Error is. The word is part of the API; scripts may test it.
@@ -38,6 +41,12 @@ type Error struct {
 	Code        Code                `json:"code"`
 	Hint        string              `json:"hint,omitempty"`
 	Diagnostics []config.Diagnostic `json:"diagnostics,omitempty"`
+	// Cause refines Code. Earlier releases send none; [Error.Failure] covers them.
+	Cause problem.Failure `json:"cause,omitempty"`
+	// Dropped explains why a director is no longer a member after clusterctl recover, and JoinAs is the name
+	// under which it can rejoin.
+	Dropped string `json:"dropped,omitempty"`
+	JoinAs  string `json:"join_as,omitempty"`
 
 	alone string // the name of a host whose clusterd belongs to no cluster
 }
@@ -54,6 +63,15 @@ func (e *Error) WithHint(format string, args ...any) *Error {
 	e.Hint = fmt.Sprintf(format, args...)
 	return e
 }
+
+// Because returns the error with its cause.
+func (e *Error) Because(cause problem.Failure) *Error {
+	e.Cause = cause
+	return e
+}
+
+// Failure returns the cause, also of an error from an earlier release.
+func (e *Error) Failure() problem.Failure { return cmp.Or(e.Cause, released.Failure(e.Message)) }
 
 // AsError turns any error into an Error; errors of the store get the code and hint an operator
 // needs.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
@@ -28,6 +29,8 @@ type Events struct {
 	// Silent are the directors that did not answer, with the reason: what only they know is
 	// missing.
 	Silent map[string]string `json:"silent,omitempty"`
+	// Failures classifies the reasons in Silent. Earlier releases send none.
+	Failures map[string]problem.Failure `json:"failures,omitempty"`
 	// Addresses name the members by their address: adverts carry no names.
 	Addresses map[string]string `json:"addresses,omitempty"`
 }

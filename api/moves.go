@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"strings"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
@@ -71,11 +70,3 @@ func (c *Client) Move(ctx context.Context, r MoveRequest) (MoveAnswer, error) {
 // MoveSpan is the longest time between the two halves of one move: directors see it at slightly
 // different times, and their clocks differ.
 const MoveSpan = 5 * time.Second
-
-// OrderIn finds the order in what the owner says that has left by it.
-func OrderIn(detail string) string {
-	if _, order, ok := strings.Cut(detail, " took over: "); ok {
-		return order
-	}
-	return detail
-}

@@ -53,6 +53,9 @@ type NodeStatus struct {
 	// CertError is why renewing the certificate fails. It is empty, because no renewal is needed.
 	CertError string `json:"cert_error,omitempty"`
 
+	// Journal changes whenever the journal gains an entry that can explain a move.
+	Journal uint64 `json:"journal,omitempty"`
+
 	Removed *Removal `json:"removed,omitempty"` // it is no member any more
 	// how the cluster went on without those who were lost
 	Recovered  *Recovery      `json:"recovered,omitempty"`

@@ -1,6 +1,9 @@
 package checker
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 // Config is one check of one real server. Durations are as in keepalived.conf.
 type Config struct {
@@ -34,6 +37,32 @@ type Result struct {
 	// Skipped: nothing was asked, for a reason that is this host's. The server is as without the
 	// check, or if Silent as it was.
 	Skipped bool
+	Refusal Refusal // of a skipped check
+}
+
+// Refusal says why the script policy refused a program or a file. The zero value means that it did not.
+type Refusal struct {
+	Line   string `json:",omitempty"` // the policy line that would allow it
+	Broken string `json:",omitempty"` // the policy file, if it cannot be used
+}
+
+// RefusalOf returns the Refusal that an error carries.
+func RefusalOf(err error) Refusal {
+	if r := (interface{ Refusal() Refusal })(nil); errors.As(err, &r) {
+		return r.Refusal()
+	}
+	return Refusal{}
+}
+
+// Remedy returns the change to the policy, or "".
+func (r Refusal) Remedy() string {
+	switch {
+	case r.Line != "":
+		return `as root, add the line "` + r.Line + `" to the policy file`
+	case r.Broken != "":
+		return "as root, fix " + r.Broken
+	}
+	return ""
 }
 
 // Weight is what a check makes of the weight of its real server: nothing (the zero value), N

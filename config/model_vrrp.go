@@ -363,10 +363,15 @@ func (c *Config) StaticDev(a Address) string {
 // A normal stop would run the stop scripts, which can undo what notify_master set up for clusterd too.
 // SIGKILL alone is not enough: keepalived's VRRP process runs them if its parent dies first.
 func (c *Config) StopKeepalived() string {
-	if c.Global.NotifyFifo.Path.V != "" || c.Global.VRRPNotifyFifo.Path.V != "" ||
-		slices.ContainsFunc(c.Instances, func(i *Instance) bool { return i.NotifyStop != nil || i.Notify != nil }) ||
-		slices.ContainsFunc(c.SyncGroups, func(g *SyncGroup) bool { return g.NotifyStop != nil || g.Notify != nil }) {
+	if c.HasStopScripts() {
 		return "systemctl disable keepalived; systemctl kill -s STOP keepalived; systemctl kill -s KILL keepalived"
 	}
 	return "systemctl disable --now keepalived"
+}
+
+// HasStopScripts reports whether stopping the daemon runs notify scripts or writes to a FIFO.
+func (c *Config) HasStopScripts() bool {
+	return c.Global.NotifyFifo.Path.V != "" || c.Global.VRRPNotifyFifo.Path.V != "" ||
+		slices.ContainsFunc(c.Instances, func(i *Instance) bool { return i.NotifyStop != nil || i.Notify != nil }) ||
+		slices.ContainsFunc(c.SyncGroups, func(g *SyncGroup) bool { return g.NotifyStop != nil || g.Notify != nil })
 }

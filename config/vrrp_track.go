@@ -305,9 +305,9 @@ func (d *decoder) checkTracks() {
 			s, ok := byName[t.Name]
 			if !ok {
 				hint := didYouMean(t.Name, names, "define it above: vrrp_script "+t.Name+" { script \"...\" }")
-				d.Warnf(t.Pos, "unknown-script", "track_script", hint,
-					"there is no vrrp_script %q, so this entry will never trigger a failover of %s "+
-						"(keepalived also ignores the entry)", lex.Shorten(t.Name), owner)
+				d.Add(Diagnostic{Severity: Warning, Code: "unknown-script", Pos: t.Pos, Keyword: "track_script", Hint: hint,
+					Name: t.Name, Message: fmt.Sprintf("there is no vrrp_script %q, so this entry will never trigger a "+
+						"failover of %s (keepalived also ignores the entry)", lex.Shorten(t.Name), owner)})
 				continue
 			}
 			if mine[t.Name] {

@@ -27,6 +27,8 @@ type (
 	Report        = event.Report
 	Entry         = event.Entry
 	EventKind     = event.EventKind
+	Facts         = event.Facts
+	OverrideKind  = event.OverrideKind
 	Notify        = event.Notify
 	NotifyCommand = event.NotifyCommand
 	ScriptResult  = event.ScriptResult
@@ -42,6 +44,22 @@ type (
 const (
 	PolicyLacks             = event.PolicyLacks
 	PolicyBroken            = event.PolicyBroken
+	CaseChecker             = event.CaseChecker
+	CaseKilled              = event.CaseKilled
+	CaseReboot              = event.CaseReboot
+	CaseFirewall            = event.CaseFirewall
+	CaseUnfenced            = event.CaseUnfenced
+	CaseForeign             = event.CaseForeign
+	CaseStop                = event.CaseStop
+	CaseKill                = event.CaseKill
+	CaseKeep                = event.CaseKeep
+	OverrideDrain           = event.OverrideDrain
+	OverrideFailover        = event.OverrideFailover
+	OverrideForced          = event.OverrideForced
+	OverrideDropped         = event.OverrideDropped
+	OverrideBarred          = event.OverrideBarred
+	EventClusterNoQuorum    = event.EventClusterNoQuorum
+	EventVRRPOverrideEnded  = event.EventVRRPOverrideEnded
 	EventAuditChange        = event.EventAuditChange
 	EventBFDDown            = event.EventBFDDown
 	EventBFDUp              = event.EventBFDUp

@@ -66,6 +66,7 @@ func (d *director) balancerVerb(c *command) bool {
 		}
 		r.Skipped, r.Silent = c.HasArg("skipped"), c.HasArg("silent")
 		r.OK = r.OK || r.Skipped
+		_, r.Refusal.Line, _ = strings.Cut(r.Detail, PolicyLacks)
 		d.s.Step(d.now, ProbeResult{ID: ProbeID(detail[:strings.IndexByte(detail, '\n')]), Result: r})
 	case "present":
 		var ev Present

@@ -92,7 +92,8 @@ func (d *director) electorVerb(c *command) bool {
 	case "mute":
 		why := map[string]string{"yes": "operation not permitted", "no": "",
 			"no-route": "network is unreachable"}[c.word(0)]
-		d.e.Step(d.now, Mute{Interface: "eth0", VRID: uint8(c.number("vrid", 51)), Why: why})
+		d.e.Step(d.now, Mute{Interface: "eth0", VRID: uint8(c.number("vrid", 51)), Why: why,
+			Blocked: c.word(0) == "yes"})
 	case "overdue":
 		if due, ok := d.e.Deadline(); ok && due < d.now {
 			fmt.Fprintf(&c.out, "%v\n", d.now-due)

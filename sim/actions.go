@@ -257,7 +257,7 @@ func (d *daemon) letOut(a node.SendAdvert) bool {
 		if at < 0 {
 			p.mute = append(p.mute, m)
 		}
-		m.Why = "operation not permitted"
+		m.Why, m.Blocked = "operation not permitted", true
 	case at < 0:
 		return true
 	default:

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 
 	"quorate/node"
 )
@@ -15,20 +14,10 @@ func (s *Session) Coverage() map[string]int {
 	if s.w == nil {
 		return n
 	}
-	mentions := []struct {
-		kind        EventKind
-		text, state string
-	}{
-		{EventOwners, "outside S1", "split brain between owners that cannot reach each other"},
-		{EventStore, "disk full", "store failure on a full disk"},
-		{EventClient, "without a gap", "owner change without a client outage"},
-		{EventClient, "without an answer", "client outage"},
-		{EventClient, "has no real server", "owner with no real servers left"},
-		{EventClient, "connection refused", "connection to a dead real server"},
-	}
+	AddCoverage(n, s.w.seen)
+	AddCoverage(n, s.w.check.OwnerCoverage())
 	for _, e := range s.w.Journal() {
-		switch e.Kind {
-		case EventReport:
+		if e.Kind == EventReport {
 			switch {
 			case e.Entry.Event.Subject() == node.EventRouteAnnounced.Subject():
 				n[string(e.Entry.Event)+" "+e.Entry.To]++
@@ -41,19 +30,6 @@ func (s *Session) Coverage() map[string]int {
 				n["rejected for "+e.Entry.Reason]++
 			case slices.Contains([]string{"vrrp", "script", "check"}, e.Entry.Event.Subject()):
 				n[string(e.Entry.Event)]++
-			}
-		case EventViolation:
-			if strings.HasPrefix(e.Text, "S1") {
-				n["split brain longer than the master-down interval"]++
-			}
-		case EventStore:
-			if strings.HasPrefix(e.Text, "is the raft leader") && !strings.HasSuffix(e.Text, "term 2") {
-				n["change of store leader"]++
-			}
-		}
-		for _, m := range mentions {
-			if e.Kind == m.kind && strings.Contains(e.Text, m.text) {
-				n[m.state]++
 			}
 		}
 	}
@@ -81,7 +57,6 @@ func (s *Session) Coverage() map[string]int {
 		}
 	}
 	n["push retried after it was committed"] += s.w.found
-	n["member catch-up from a snapshot"] += s.w.installed
 	n["read of an acknowledged write from another director"] += s.w.reads
 	for _, d := range s.w.members {
 		n["store restart from a partially written log"] += d.disk.Torn
@@ -90,6 +65,14 @@ func (s *Session) Coverage() map[string]int {
 		n["push refused for lack of a majority"] += s.w.refused
 	}
 	return n
+}
+
+// saw counts a situation for Coverage.
+func (w *World) saw(situation string) {
+	if w.seen == nil {
+		w.seen = map[string]int{}
+	}
+	w.seen[situation]++
 }
 
 // Sometimes are the counts of Coverage that must not be zero after a large search.

@@ -117,6 +117,12 @@ func (l *load) connect() {
 			if begun >= l.marked { // else it is of the time before the last fault
 				l.lose(a.Detail)
 			}
+			switch a.Cause {
+			case kernel.NoServer:
+				l.h.w.saw("owner with no real servers left")
+			case kernel.Refused:
+				l.h.w.saw("connection to a dead real server")
+			}
 		}})
 }
 
@@ -162,9 +168,11 @@ func (l *load) served(server string) {
 		l.note("%v is served by %s", l.vip, server)
 	case outage:
 		l.note("%v is served by %s after %s without an answer", l.vip, server, sched.Seconds(gap))
+		l.h.w.saw("client outage")
 	case server != l.server && l.port > 0: // a balancer at work
 	case server != l.server:
 		l.note("%v is served by %s now, without a gap", l.vip, server)
+		l.h.w.saw("owner change without a client outage")
 	}
 	l.server = server
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -157,11 +156,10 @@ func (m *storeMember) Act(a replica.Action) {
 		m.saveLog(a)
 	case replica.Keep:
 		m.saveState(a.Whole())
-	case replica.Report:
-		if strings.HasPrefix(a.Text, "installed a snapshot") {
-			w.installed++
-		}
 	case replica.Applied:
+		if a.Snapshot {
+			w.saw("member catch-up from a snapshot")
+		}
 		w.check.Applied(m.d.view)
 		if kv, _ := m.keys().Get(cluster.KeyActive); kv.ModRev != m.active {
 			m.active = kv.ModRev
@@ -199,6 +197,7 @@ func (m *storeMember) saveLog(s replica.Save) {
 	took, err := m.d.disk.Write(s)
 	if err != nil && !m.full {
 		m.d.w.note(m.d.Name, EventStore, "store rejects writes: "+err.Error())
+		m.d.w.saw("store failure on a full disk")
 		m.d.w.history.SetStoreState(m.d.Name, "store rejects writes: "+err.Error())
 	} else if err == nil && m.full {
 		m.d.w.history.SetStoreState(m.d.Name, "")
@@ -325,6 +324,9 @@ func (m *storeMember) Idle() {
 	w.history.SetTerm(m.d.Name, term)
 	w.check.Elected(m.d.view, term)
 	w.note(m.d.Name, EventStore, fmt.Sprintf("is the raft leader in term %d", term))
+	if term != 2 { // the term of the first election
+		w.saw("change of store leader")
+	}
 }
 
 // LocalRange is what this member has applied.

@@ -59,12 +59,11 @@ type World struct {
 	turning bool // see turnKeys
 	// members are the directors that have the replicated store; none until somebody uses it.
 	members []*daemon
-	pushes  int // so far
-	refused int // of them, for want of a majority
-	// found are pushes that found an earlier attempt of theirs, installed members that were brought
-	// up to date by a snapshot.
-	found, installed int
-	reads            int // that were answered after a put
+	pushes  int            // so far
+	refused int            // of them, for want of a majority
+	found   int            // of them, those that found an earlier attempt of theirs
+	reads   int            // that were answered after a put
+	seen    map[string]int // situations for Coverage
 	// spread is within which time members activate what a push of that id has brought.
 	spread map[string]time.Duration
 	orders []node.VIPOrder // that count, see Move

@@ -33,7 +33,8 @@ type Transition struct {
 	Cause    uint64     // the id of StepCause, or a count of this instance's own
 	// Gap is how long ago the owner before gave its last sign of life, when it has fallen silent or
 	// left: nobody has answered clients for longer than that.
-	Gap time.Duration
+	Gap   time.Duration
+	Facts Facts
 }
 
 // Note reports something an operator may want to read that is no transition:
@@ -43,6 +44,7 @@ type Note struct {
 	Src    netip.Addr
 	Reject RejectReason // for NoteRejected
 	Detail string
+	Facts  Facts // without Peer, which is Src
 }
 
 // NoteKind says what a Note is about.

@@ -54,8 +54,8 @@ func (i *Instance) giveWay() {
 	i.twoOwners.gaveWay, i.twoOwners.adverts = true, 0
 	i.prio = PriorityOwner - 1
 	i.encodeAnew()
-	i.push(Note{Kind: NotePriority, Detail: "255 -> 254: another host also claims to be the address owner " +
-		"(priority 255)"})
+	i.push(Note{Kind: NotePriority, Facts: Facts{Ours: i.prio, Theirs: PriorityOwner},
+		Detail: "255 -> 254: another host also claims to be the address owner (priority 255)"})
 }
 
 // ownAgain ends that.
@@ -63,6 +63,7 @@ func (i *Instance) ownAgain() {
 	if i.twoOwners.gaveWay {
 		i.twoOwners.gaveWay, i.prio = false, PriorityOwner
 		i.encodeAnew()
-		i.push(Note{Kind: NotePriority, Detail: "254 -> 255: the other address owner is gone"})
+		i.push(Note{Kind: NotePriority, Facts: Facts{Ours: i.prio, Theirs: PriorityOwner - 1},
+			Detail: "254 -> 255: the other address owner is gone"})
 	}
 }

@@ -68,6 +68,7 @@ type Advert struct {
 type RejectError struct {
 	Reason RejectReason
 	Detail string
+	Facts  Facts
 }
 
 // Error returns "reason: detail".
@@ -294,7 +295,7 @@ func (a *Advert) header(payload []byte, src netip.Addr) (size, want, count int, 
 // valid checks the fields of the header.
 func (a *Advert) valid(count int, empty bool) error {
 	if a.Type != TypeAdvert {
-		return reject(RejectType, "message type %d, expected %d", a.Type, TypeAdvert)
+		return mismatch(RejectType, a.Type, TypeAdvert, "message type %d, expected %d", a.Type, TypeAdvert)
 	}
 	if a.VRID == 0 {
 		return reject(RejectVRID, "VRID 0 is not in 1..255")
@@ -337,7 +338,7 @@ func (a *Advert) verify(payload []byte, src, dst netip.Addr, size int) error {
 		a.Checksum = ChecksumOldUnicast
 		return nil
 	}
-	return reject(RejectChecksum, "checksum %#04x is wrong for version %d",
+	return mismatch(RejectChecksum, a.Version, a.Version, "checksum %#04x is wrong for version %d",
 		binary.BigEndian.Uint16(payload[6:]), a.Version)
 }
 

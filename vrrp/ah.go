@@ -97,16 +97,16 @@ func (k *AHKey) ICV(header, payload []byte) (icv [icvLen]byte) {
 // the caller, who knows which ones were seen. The error is a *RejectError.
 func (k *AHKey) Verify(h *AH, header, payload []byte) error {
 	if len(header) < 20 || len(payload) < AHLen {
-		return reject(RejectAuth,
+		return rejectAs(RejectAuth, CaseAH,
 			"internal error: cannot verify the AH integrity check value without the IP header")
 	}
 	if src := binary.BigEndian.Uint32(header[12:]); h.SPI != src {
-		return reject(RejectAuth,
+		return rejectAs(RejectAuth, CaseAH,
 			"the AH security parameter index (SPI) is %08x, but must equal the source IP address "+
 				"(%08x in hex)", h.SPI, src)
 	}
 	if want := k.ICV(header, payload); !hmac.Equal(want[:], h.ICV[:]) {
-		return reject(RejectAuth,
+		return rejectAs(RejectAuth, CaseAH,
 			"the integrity check value (ICV) of the authentication header is wrong: the password differs, "+
 				"or the packet was altered")
 	}

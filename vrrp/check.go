@@ -14,12 +14,12 @@ import (
 func (i *Instance) checkAs(d *dialect, p Packet) error {
 	cfg := &d.cfg
 	if p.TTL != TTL && !d.unicast() {
-		return reject(RejectTTL, "TTL %d, expected %d: the advert came through a router", p.TTL, TTL)
+		return mismatch(RejectTTL, p.TTL, TTL, "TTL %d, expected %d: the advert came through a router", p.TTL, TTL)
 	}
 	message := p.Payload
 	if p.Proto == ProtocolAH {
 		if cfg.AuthType != AuthAH {
-			return reject(RejectAuthType,
+			return rejectAs(RejectAuthType, CaseAH,
 				"an authentication header is present, but this instance uses auth type %v", cfg.AuthType)
 		}
 		var err error
@@ -32,7 +32,7 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 	}
 	a := &i.rx.Advert
 	if a.Version != cfg.Version {
-		return reject(RejectVersion, "the sender uses VRRP version %d, but this instance "+
+		return mismatch(RejectVersion, a.Version, cfg.Version, "the sender uses VRRP version %d, but this instance "+
 			"uses version %d", a.Version, cfg.Version)
 	}
 	if a.VRID != cfg.VRID {
@@ -56,13 +56,14 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		}
 		// RFC 3768 7.1; version 3 learns the interval instead.
 		if a.Interval != cfg.AdvertInt {
-			return reject(RejectInterval, "the sender's advert interval is %v, but this "+
-				"instance uses %v", a.Interval, cfg.AdvertInt)
+			return mismatch(RejectInterval, a.Interval.Seconds(), cfg.AdvertInt.Seconds(),
+				"the sender's advert interval is %v, but this instance uses %v", a.Interval, cfg.AdvertInt)
 		}
 	}
-	if p.Dst.IsMulticast() == d.unicast() {
-		return reject(RejectDestination, "sent to %v, expected %s", p.Dst,
-			map[bool]string{true: "unicast", false: "multicast"}[d.unicast()])
+	if multicast := p.Dst.IsMulticast(); multicast && d.unicast() {
+		return rejectAs(RejectDestination, CaseMulticast, "sent to %v, expected unicast", p.Dst)
+	} else if !multicast && !d.unicast() {
+		return reject(RejectDestination, "sent to %v, expected multicast", p.Dst)
 	}
 	i.rx.otherList = nil
 	if !i.sameSender(p.Src) {
@@ -82,24 +83,24 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 func (i *Instance) checkAuth(d *dialect, p Packet) error {
 	a, cfg := &i.rx.Advert, &d.cfg
 	if a.AuthType != cfg.AuthType {
-		return reject(RejectAuthType, "the sender uses auth_type %v, but this "+
-			"instance uses %v", a.AuthType, cfg.AuthType)
+		return mismatch(RejectAuthType, uint8(a.AuthType), uint8(cfg.AuthType),
+			"the sender uses auth_type %v, but this instance uses %v", a.AuthType, cfg.AuthType)
 	}
 	switch cfg.AuthType {
 	case AuthPass:
 		if a.AuthData != d.password {
-			return reject(RejectAuth, "the password differs from this host's")
+			return rejectAs(RejectAuth, CasePassword, "the password differs from this host's")
 		}
 	case AuthAH:
 		if p.Proto != ProtocolAH {
-			return reject(RejectAuthType,
+			return rejectAs(RejectAuthType, CaseNoAH,
 				"no authentication header, but this instance uses auth type %v", cfg.AuthType)
 		}
 		if err := d.key.Verify(&i.rx.ah, p.Header, p.Payload); err != nil {
 			return err
 		}
 		if d.replayed(i.rx.ah.Sequence) {
-			return reject(RejectSequence,
+			return mismatch(RejectSequence, i.rx.ah.Sequence, d.seq,
 				"sequence number %d is not newer than %d: the advert is replayed, or the sender's "+
 					"counter is behind after a restart or partition",
 				i.rx.ah.Sequence, d.seq)
@@ -151,7 +152,7 @@ func (d *dialect) checkPeer(p Packet) error {
 	}
 	n := d.peer(p.Src)
 	if n < 0 {
-		return reject(RejectPeer, "unicast source %v is not in unicast_peer", p.Src)
+		return rejectAs(RejectPeer, CaseUnlisted, "unicast source %v is not in unicast_peer", p.Src)
 	}
 	peer := &d.cfg.Peers[n]
 	if p.TTL < peer.MinTTL || peer.MaxTTL != 0 && p.TTL > peer.MaxTTL {
@@ -194,14 +195,15 @@ func (d *dialect) checkAddrs(got []netip.Addr) error {
 	}
 	for _, ip := range got {
 		if !slices.Contains(d.cfg.Addrs, ip) {
-			return reject(RejectAddrList,
+			return mismatch(RejectAddrList, len(got), len(d.cfg.Addrs),
 				"the VIP lists differ (%d advertised, %d configured): %v is not a VIP "+
 					"of this instance", len(got), len(d.cfg.Addrs), ip)
 		}
 	}
 	missing := slices.IndexFunc(d.cfg.Addrs, func(ip netip.Addr) bool { return !slices.Contains(got, ip) })
-	return reject(RejectAddrList, "the VIP lists differ (%d advertised, %d configured): %v is "+
-		"missing from the advert", len(got), len(d.cfg.Addrs), d.cfg.Addrs[missing])
+	return mismatch(RejectAddrList, len(got), len(d.cfg.Addrs),
+		"the VIP lists differ (%d advertised, %d configured): %v is missing from the advert",
+		len(got), len(d.cfg.Addrs), d.cfg.Addrs[missing])
 }
 
 // sameAddrs compares as sets. A list repeats an address that is on several interfaces.

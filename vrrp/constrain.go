@@ -22,6 +22,8 @@ func (Constrain) event() {}
 type Limits struct {
 	// Forbid makes a MASTER release the VIPs. A BACKUP that would take over waits, see Instance.Wants.
 	Forbid string
+	// Barred says that an override is the reason for Forbid, rather than a missing lease.
+	Barred bool
 	// NoPreempt leaves the VIPs with a MASTER of lower priority, like Config.NoPreempt.
 	NoPreempt string
 	// Resign makes a MASTER send priority 0 but keep the VIPs until it hears a successor. The caller
@@ -48,6 +50,7 @@ type YieldTo struct {
 	Master   netip.Addr
 	Priority uint8
 	Evidence string // how the caller knows of that MASTER
+	Case     Case   // for the Facts of the transition
 	// Waiting says that the other router is not MASTER yet. A last advert would end its wait if it does
 	// not preempt.
 	Waiting bool
@@ -104,7 +107,7 @@ func (i *Instance) constrain(c Constrain) {
 
 func (d Claim) apply(i *Instance) {
 	if i.state == Backup && i.limits.Resign == "" {
-		i.claim(d.Reason, d.Detail)
+		i.claim(d.Reason, Facts{Peer: i.master}, d.Detail)
 	}
 }
 
@@ -121,7 +124,7 @@ func (d YieldTo) apply(i *Instance) {
 	if i.cfg.HigherPrioSendAdvert && !d.Waiting {
 		i.sendAdvert()
 	}
-	i.masterPrio = d.Priority
+	i.masterPrio, i.facts = d.Priority, Facts{Case: d.Case}
 	i.stepDown(d.Master, ReasonHigherPriority,
 		fmt.Sprintf("priority %d from %v (this host has %d): %s", d.Priority, d.Master, i.prio, d.Evidence))
 	i.backup.evidence = d.Evidence
@@ -143,7 +146,7 @@ func (i *Instance) undoYield(router netip.Addr) {
 	}
 	detail := fmt.Sprintf("%v and this director both stepped down, so this director takes the VIPs back", router)
 	for _, m := range together {
-		m.pending = pendingClaim{true, ReasonPriorityZero, detail}
+		m.pending = pendingClaim{true, ReasonPriorityZero, detail, Facts{Peer: router}}
 	}
 	i.promote()
 }

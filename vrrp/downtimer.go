@@ -77,22 +77,23 @@ func (i *Instance) masterDownFired() {
 	switch {
 	case b.zeroFrom.IsValid():
 		b.lastSign = b.downBase
-		i.claim(ReasonPriorityZero, fmt.Sprintf("%v sent priority 0, and the skew time of %s has passed",
+		i.claim(ReasonPriorityZero, Facts{Peer: b.zeroFrom}, fmt.Sprintf("%v sent priority 0, and the skew time of %s has passed",
 			b.zeroFrom, inWords(i.SkewTime())))
 	case b.lowerFrom.IsValid() && i.now-b.lowerSeen < i.masterDown(i.masterInt):
 		b.lastSign = 0 // that MASTER serves until it hears this one
-		i.claim(ReasonPreempt, fmt.Sprintf("this host (priority %[1]d) preempted %[3]v (priority %[2]d); "+
-			"no higher priority seen for %[4]s",
-			i.prio, b.lowerPrio, b.lowerFrom, silence))
+		i.claim(ReasonPreempt, Facts{Peer: b.lowerFrom, Lasted: i.now - b.heard},
+			fmt.Sprintf("this host (priority %[1]d) preempted %[3]v (priority %[2]d); "+
+				"no higher priority seen for %[4]s",
+				i.prio, b.lowerPrio, b.lowerFrom, silence))
 	case b.shortened.For > 0:
 		b.lastSign, b.raisedPrio = max(b.heard, b.silentSince), b.shortened.Priority
-		i.claim(ReasonMasterDown,
+		i.claim(ReasonMasterDown, Facts{Peer: i.master, Lasted: b.slept, Case: CaseNoPing},
 			fmt.Sprintf("%v stopped answering pings, and no advert from it arrived for %s", i.master, silence))
 	case i.master.IsValid():
-		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from %v for %s", i.master, silence))
+		i.claim(ReasonMasterDown, Facts{Peer: i.master, Lasted: b.slept}, fmt.Sprintf("no advert from %v for %s", i.master, silence))
 	default:
 		b.lastSign = 0 // there was no MASTER
-		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from any router for %s", silence))
+		i.claim(ReasonMasterDown, Facts{}, fmt.Sprintf("no advert from any router for %s", silence))
 	}
 }
 

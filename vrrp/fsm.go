@@ -23,7 +23,10 @@ func (i *Instance) transition(to State, r Reason, detail string) {
 		cause = i.ownIDs
 	}
 	t := Transition{From: i.state, To: to, Reason: r, Detail: detail, Priority: i.prio, Master: i.master,
-		Cause: cause}
+		Cause: cause, Facts: i.facts}
+	if i.facts = (Facts{}); i.state == Master {
+		t.Facts.Peer, t.Facts.Ours = i.master, i.prio
+	}
 	if to == Master && i.backup.lastSign > 0 {
 		t.Gap = i.now - i.backup.lastSign
 	}
@@ -146,7 +149,7 @@ func (i *Instance) rejected(p Packet, err error) {
 	n := Note{Kind: NoteRejected, Src: p.Src, Detail: err.Error()}
 	var r *RejectError
 	if errors.As(err, &r) {
-		n.Reject, n.Detail = r.Reason, r.Detail
+		n.Reject, n.Detail, n.Facts = r.Reason, r.Detail, r.Facts
 	}
 	i.counters.Rejected[n.Reject]++
 	i.push(n)
@@ -173,7 +176,7 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	case i.crossedTrial():
 	case src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < i.masterInt/2 && i.group == nil:
 		// It yielded to an outdated advert, and the sender may have yielded too.
-		i.claim(ReasonPreempt, fmt.Sprintf(
+		i.claim(ReasonPreempt, Facts{Peer: src}, fmt.Sprintf(
 			"this host (priority %[1]d) stepped down because of an outdated advert, and now takes the "+
 				"VIPs back from %[3]v (priority %[2]d)",
 			i.prio, i.rx.Priority, src))
@@ -187,7 +190,7 @@ func (i *Instance) backupReceives(src netip.Addr) {
 		i.backup.unheard = i.backup.unheard && i.master != src
 		i.backup.lowerFrom, i.backup.lowerPrio, i.backup.lowerSeen = src, i.rx.Priority, i.now
 		i.delivery.otherPrio = i.rx.Priority
-		i.push(Note{Kind: NoteLowerPriority, Src: src,
+		i.push(Note{Kind: NoteLowerPriority, Src: src, Facts: Facts{Ours: i.prio, Theirs: i.rx.Priority, Case: CaseDiscarded},
 			Detail: fmt.Sprintf("priority %d < %d, discarded", i.rx.Priority, i.prio)})
 	}
 }
@@ -263,7 +266,7 @@ func (i *Instance) masterReceives(src netip.Addr) {
 		i.masterHearsOwner(src)
 	case theirs == PriorityStop:
 		if i.mayAnswer() {
-			i.push(Note{Kind: NotePriorityZero, Src: src,
+			i.push(Note{Kind: NotePriorityZero, Src: src, Facts: Facts{Case: CaseAnswered},
 				Detail: "another router sent priority 0; this host replied with an advert and stays owner"})
 			i.advertiseNow()
 			if !i.cfg.LowerPrioNoAdvert {
@@ -271,7 +274,7 @@ func (i *Instance) masterReceives(src netip.Addr) {
 			}
 		}
 	case theirs > i.prio:
-		// In every release, status finds the new owner in the last two words of this detail.
+		// The status of releases up to 25d85773 finds the new owner in the last two words of this detail.
 		i.yieldTo(src, ReasonHigherPriority,
 			fmt.Sprintf("this host (priority %d) received priority %d from %v", i.prio, theirs, src))
 	case theirs == i.prio && src.Compare(i.src) > 0:
@@ -304,6 +307,9 @@ func (i *Instance) yield(src netip.Addr, r Reason, detail string) {
 	if why := i.limits.Resign; why != "" {
 		r, detail = ReasonOrder, fmt.Sprintf("%v took over: %s", src, why)
 	}
+	if r == ReasonHigherPriority {
+		i.facts.Theirs = i.rx.Priority
+	}
 	i.yieldToSender(src, r, detail)
 }
 
@@ -328,18 +334,20 @@ func (i *Instance) refuteLower(src netip.Addr) {
 	i.active.contest.won.set(i.now)
 	i.delivery.other, i.delivery.otherPrio = src, i.rx.Priority
 	detail := fmt.Sprintf("the sender has priority %d and this host has %d", i.rx.Priority, i.prio)
+	facts := Facts{Ours: i.prio, Theirs: i.rx.Priority}
 	if i.rx.Priority == i.prio {
+		facts = Facts{}
 		detail = fmt.Sprintf("the sender also has priority %d, but a lower IP address than this host (%v)",
 			i.prio, i.src)
 	}
 	if i.cfg.LowerPrioNoAdvert {
-		i.push(Note{Kind: NoteLowerPriority, Src: src, Detail: detail + "; this host ignored the advert"})
+		i.push(Note{Kind: NoteLowerPriority, Src: src, Facts: facts, Detail: detail + "; this host ignored the advert"})
 		return
 	}
 	if !i.mayAnswer() {
 		return
 	}
-	i.push(Note{Kind: NoteLowerPriority, Src: src, Detail: detail + "; this host replied and stays owner"})
+	i.push(Note{Kind: NoteLowerPriority, Src: src, Facts: facts, Detail: detail + "; this host replied and stays owner"})
 	if i.key != nil {
 		i.seq++ // keepalived 2.2.7 goes on one above what it heard
 	}

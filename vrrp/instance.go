@@ -36,6 +36,7 @@ type Instance struct {
 	state      State
 	now        time.Duration
 	last       lastTransition
+	facts      Facts // of the transition that is under way
 	master     netip.Addr
 	masterInt  time.Duration // Active_Adver_Interval: ours, or learned (v3)
 	masterPrio uint8         // in the latest advert of master
@@ -306,7 +307,7 @@ func (i *Instance) elect(r Reason, detail string) {
 	// also with state MASTER, and in a sync group: keepalived 2.2.7 waits as long (measured)
 	i.enterBackup(r, detail)
 	if i.prio == PriorityOwner {
-		i.claim(ReasonOwner, owner)
+		i.claim(ReasonOwner, Facts{}, owner)
 	}
 }
 
@@ -370,8 +371,9 @@ func (i *Instance) setPriority(e SetPriority) {
 	if e.Detail != "" {
 		detail += ": " + e.Detail
 	}
+	facts := Facts{Ours: p, Theirs: i.prio}
 	i.changePriority(p)
-	i.push(Note{Kind: NotePriority, Detail: detail})
+	i.push(Note{Kind: NotePriority, Detail: detail, Facts: facts})
 }
 
 // reconsider keeps an owner that was about to be pre-empted when our priority has just fallen to
@@ -392,7 +394,7 @@ func (i *Instance) changePriority(p uint8) {
 	i.encodeAnew()
 	if i.state == Backup {
 		if p == PriorityOwner && old != PriorityOwner {
-			i.claim(ReasonOwner, fmt.Sprintf("priority 255, was %d", old))
+			i.claim(ReasonOwner, Facts{}, fmt.Sprintf("priority 255, was %d", old))
 			return
 		}
 		i.reconsider()

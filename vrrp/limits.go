@@ -10,10 +10,10 @@ func (i *Instance) forbidden() bool { return i.limits.Forbid != "" && i.cfg.Prio
 
 func (i *Instance) setForbid(l Limits) {
 	why, reason := l.Forbid, ReasonNoLease
-	if why == l.Resign { // an override forbids it
+	if l.Barred {
 		reason = ReasonOrder
 	}
-	if i.limits.Forbid == why {
+	if i.limits.Barred = l.Barred; i.limits.Forbid == why {
 		return
 	}
 	i.limits.Forbid = why

@@ -11,6 +11,7 @@ type pendingClaim struct {
 	on     bool
 	reason Reason
 	detail string
+	facts  Facts
 }
 
 // preempts reports whether the takeover is from a MASTER that is still advertising.
@@ -32,9 +33,9 @@ func (i *Instance) Deserted() bool {
 }
 
 // claim makes a BACKUP take over, now or as soon as it may.
-func (i *Instance) claim(r Reason, detail string) {
+func (i *Instance) claim(r Reason, f Facts, detail string) {
 	first := i.pending
-	i.pending = pendingClaim{true, r, detail}
+	i.pending = pendingClaim{true, r, detail, f}
 	if i.promote() {
 		return
 	}
@@ -76,6 +77,9 @@ func passTrials(together ...*Instance) bool {
 // becomeMaster sends an advert, adds the VIPs and announces them, in this order (RFC 9568 6.4.2). It
 // returns to the configured interval; keepalived 2.2.7 keeps a learned one.
 func (i *Instance) becomeMaster(r Reason, detail string) {
+	if i.pending.on {
+		i.facts = i.pending.facts
+	}
 	i.clearTimers()
 	if raised := i.backup.raisedPrio; r == ReasonMasterDown && raised > i.prio {
 		detail += fmt.Sprintf("; this host raised its priority from %d to %d for a few seconds so that the "+

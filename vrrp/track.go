@@ -211,6 +211,7 @@ type Evaluation struct {
 	Detail   string       // which weights count: "chk_nginx is up (+20), load is 3 (-30)"
 	Best     uint8        // Priority if all was well that is watched
 	Lowered  string       // what is not, and what that takes: "load exit 1 (-30)"
+	Failing  []string     // the names of the trackers behind Faults and Lowered
 	// Waiting: an unweighted tracker has no result yet, so the instance might have to start in
 	// FAULT. Give it Startup when this is over.
 	Waiting bool
@@ -240,6 +241,9 @@ func Evaluate(base uint8, lines []Tracked) Evaluation {
 		best += most
 		if most > add && l.health != HealthUnknown {
 			lost = append(lost, fmt.Sprintf("%s %s (%+d)", l.cfg.Name, l.detail, add-most))
+		}
+		if fault || most > add && l.health != HealthUnknown && base != PriorityOwner {
+			e.Failing = append(e.Failing, l.cfg.Name)
 		}
 		e.Waiting = e.Waiting || l.Weight == 0 && l.health == HealthUnknown
 		if add != 0 && base != PriorityOwner {

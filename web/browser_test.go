@@ -135,3 +135,30 @@ func lines(s string) string {
 	}
 	return strings.Join(out, "\n") + "\n"
 }
+
+// A takeover of 20 s ago is a sliver at the end of the hour, and a third of the last minute. The live
+// updates keep the span.
+func TestZoom(t *testing.T) {
+	ctx, cancel := context.WithTimeout(browser(t), 2*time.Minute)
+	defer cancel()
+	f := &fake{}
+	f.describe(t, `node d1 committed=2 saved=2 vrrp=2 checker=2
+node d2 committed=2 saved=2 vrrp=2 checker=2
+inst d1 VI_1 BACKUP prio=110 since=20s heard=10.0.0.2
+inst d2 VI_1 MASTER prio=120 since=20s vip=10.0.0.100 reason=preempt
+events
+-7200 d1 VI_1 vrrp.master BACKUP>MASTER master-down 1 no advert
+-20 d2 VI_1 vrrp.master BACKUP>MASTER preempt 9 priority 120 > 110 from 10.0.0.1
+-20 d1 VI_1 vrrp.backup MASTER>BACKUP higher-priority 9 priority 120 > 110 from 10.0.0.2
+`)
+	srv := httptest.NewServer(f.serve(t, api.Viewer))
+	defer srv.Close()
+	defer srv.CloseClientConnections()
+	const share = `Math.min(...[...document.querySelectorAll(".lane rect")].map(r => r.getAttribute("width") / 1000))`
+	if err := chromedp.Do(ctx, chromedp.Navigate(srv.URL), until(share+" < 0.02"),
+		chromedp.Click(`.zoom a[href="?minutes=1"]`), until(`Math.abs(`+share+` - 1/3) < 0.02`), until(graphsDrawn),
+		until(`document.querySelector(".zoom [aria-current]").textContent == "1 min"`),
+		until(`document.querySelector("main").getAttribute("hx-sse:connect") == "live?minutes=1"`)); err != nil {
+		t.Fatal(err)
+	}
+}

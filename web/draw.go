@@ -5,13 +5,15 @@ import (
 	"fmt"
 	"html/template"
 	"net/url"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"quorate/api/overview"
 )
 
-// laneWidth is what the last hour measures in the picture of an address.
+// laneWidth is what the whole span measures in the picture of an address.
 const laneWidth = 1000.0
 
 // leastBar is the narrowest bar: a moment without an answer must be seen.
@@ -86,12 +88,29 @@ type tick struct {
 	Label   string
 }
 
-// laneTicks marks every ten minutes of the hour before now.
-func laneTicks(now time.Time) (ticks []tick) {
-	const every = 10 * time.Minute
-	begin := now.Add(-overview.Hour)
+// zooms are the spans that the lanes can show, in minutes.
+var zooms = []int{60, 15, 5, 1}
+
+// zoomOf reads the span from a request's query. It returns 0 for the default, and for an unknown one.
+func zoomOf(q url.Values) time.Duration {
+	if n, _ := strconv.Atoi(q.Get("minutes")); slices.Contains(zooms[1:], n) {
+		return time.Duration(n) * time.Minute
+	}
+	return 0
+}
+
+// laneTicks marks five or six round times in the span before now.
+func laneTicks(now time.Time, span time.Duration) (ticks []tick) {
+	every, format := span/6, "15:04"
+	if span%(6*time.Minute) != 0 {
+		every = span / 5
+	}
+	if span <= time.Minute {
+		every, format = span/4, "15:04:05"
+	}
+	begin := now.Add(-span)
 	for t := begin.Truncate(every).Add(every); !t.After(now); t = t.Add(every) {
-		ticks = append(ticks, tick{100 * t.Sub(begin).Seconds() / overview.Hour.Seconds(), t.UTC().Format("15:04")})
+		ticks = append(ticks, tick{100 * t.Sub(begin).Seconds() / span.Seconds(), t.UTC().Format(format)})
 	}
 	return ticks
 }

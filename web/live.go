@@ -68,7 +68,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request, who Visitor) {
 		if _, ok := s.cfg.Who(r, passOf(r)); !ok {
 			return // the page asks again, and is sent to the login
 		}
-		x := s.see(r.Context(), v, who, r.URL.Query().Get("q"))
+		x := s.see(r.Context(), v, who, r.URL.Query())
 		var out strings.Builder
 		for _, name := range sections {
 			var b bytes.Buffer

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"html/template"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
 	"time"
@@ -178,6 +179,7 @@ var pages = sync.OnceValue(func() *template.Template {
 		"ago":   api.Ago, "count": overview.Count, "gap": gapText, "lane": laneBars,
 		"late":  func(d time.Duration) time.Duration { return d.Round(100 * time.Microsecond) },
 		"ticks": laneTicks, "bytes": byteCount, "id": elementID, "check": lastCheck, "table": newServerTable,
+		"zooms": func() []int { return zooms }, "minutes": func(d time.Duration) int { return int(d.Minutes()) },
 		"conns":  func(n uint32) string { return overview.Count(uint64(n)) },
 		"static": staticURL, "hasPrefix": strings.HasPrefix,
 		"sign": func(v health.Verdict) string {
@@ -204,14 +206,18 @@ type shown struct {
 }
 
 // see makes the page as somebody sees it.
-func (s *Server) see(ctx context.Context, v live.View, who Visitor, match string) *shown {
+func (s *Server) see(ctx context.Context, v live.View, who Visitor, query url.Values) *shown {
+	match := query.Get("q")
+	v.Zoom = zoomOf(query)
 	x := &shown{Who: who, May: who.Role.May(api.Operator), At: v.At, Query: match,
 		Logout: s.cfg.Leave != nil}
 	switch {
 	case v.Status == nil:
 		x.Page, x.Silent = &overview.Page{}, "no director has answered yet"
-	case match == "":
+	case match == "" && v.Zoom == 0:
 		x.Page = s.whole(v)
+	case match == "":
+		x.Page = overview.New(v.Input)
 	default:
 		v.Match = match
 		q := api.ServicesRequest{ServiceQuery: node.ServiceQuery{Match: match}}
@@ -228,7 +234,7 @@ func (s *Server) see(ctx context.Context, v live.View, who Visitor, match string
 func (s *Server) front(w http.ResponseWriter, r *http.Request, who Visitor) {
 	left := s.feed.Join()
 	defer left()
-	x := s.see(r.Context(), s.feed.First(r.Context()), who, r.URL.Query().Get("q"))
+	x := s.see(r.Context(), s.feed.First(r.Context()), who, r.URL.Query())
 	if s.cfg.Others != nil {
 		x.Others, x.Token = s.cfg.Others(), s.cfg.Token(passOf(r))
 	}

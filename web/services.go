@@ -76,7 +76,7 @@ func (s *Server) loadServers(r *http.Request, who Visitor) serverPanel {
 	left := s.feed.Join()
 	defer left()
 	v := s.feed.First(ctx)
-	page := s.see(ctx, v, who, "")
+	page := s.see(ctx, v, who, nil)
 	p := serverPanel{Service: r.FormValue("of"), Name: r.FormValue("name"), May: page.May}
 	p.URL = "." + r.URL.Path + "?" + url.Values{"of": {p.Service}, "name": {p.Name}}.Encode()
 	service, err := findService(ctx, who.Client, v, p.Service)

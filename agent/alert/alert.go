@@ -28,8 +28,12 @@ type Alert struct {
 	Server   string `json:"server,omitempty"` // a real server of the service Subject
 	On       string `json:"on,omitempty"`     // the director that says so of itself
 	Severity string `json:"severity"`         // info, warning or critical
-	// Code names the type of a problem for routing: an event kind, or one of those in code.go.
+	// Code names the type of a problem for routing: see docs/problems.md.
 	Code string `json:"code,omitempty"`
+	// Problem is the key of the problem. It differs from Key only if an earlier release opened the alert.
+	Problem string `json:"problem,omitempty"`
+	// Cause lists the possible reasons of a move, separated by commas.
+	Cause string `json:"cause,omitempty"`
 	// Name and What are a sentence. What is the same for several, and in the past tense, so that it
 	// may stand behind all their names.
 	Name    string    `json:"name,omitempty"`
@@ -89,7 +93,11 @@ type (
 	// Heard is what another director has told people.
 	Heard struct{ List []Told }
 	// Role says whether this director is the one to send.
-	Role struct{ Sends bool }
+	Role struct {
+		Sends bool
+		// Silent is for how long a member has not answered; 0 if all do.
+		Silent time.Duration
+	}
 	// Delivered says that somebody has a message, or that nobody will. With Back it was not sent,
 	// and is left to whoever sends now.
 	Delivered struct {

@@ -13,7 +13,4 @@
 // What is over before anybody could have been told is no message, but each move of an address is.
 //
 // To read first: machine.go. Messages are put into words by message.go.
-//
-// Limit: if the leader fails within seconds of a new VIP's first election, the VIP's first move can go
-// unreported.
 package alert

@@ -10,6 +10,8 @@ import (
 
 	"quorate/api/health"
 	"quorate/config"
+	"quorate/internal/problem"
+	"quorate/node"
 )
 
 // look compares what is known with the status of the cluster.
@@ -40,26 +42,37 @@ func (m *Machine) look(st *health.Status) {
 			}
 		}
 	}
+	opened := m.openedEarlier()
 	for _, p := range st.Problems {
-		if p.Verdict != health.Healthy && !services[p.Subject] {
+		if spec := problem.Lookup(p.Code); p.Verdict != health.Healthy && spec.Notifies() &&
+			!(spec.AsService() && services[p.Subject]) {
 			for _, a := range m.wrong(p) {
-				a.Code = codeOf(p, silent)
-				add(a)
+				// Of problems with one key, the worst comes first.
+				if a = opened.continues(a); found[a.Key].Key == "" {
+					add(a)
+				}
 			}
 		}
+	}
+	unowned := map[string]bool{} // an outage is not over because its cause is out of sight
+	for _, v := range st.VIPs {
+		unowned[v.Instance] = unowned[v.Instance] || len(v.Owners) == 0 && v.Heard == "" && v.Beside == ""
 	}
 	for _, key := range slices.Sorted(maps.Keys(found)) {
 		m.lasts(found[key], st.Time)
 	}
 	for _, key := range slices.Sorted(maps.Keys(m.records)) {
 		a := m.records[key].alert
-		if a.Kind == Server && omitted[a.Subject] && !named[key] {
+		if a.Kind == Server && omitted[a.Subject] && !named[key] ||
+			a.Code == string(problem.NoOwner) && unowned[a.Subject] && m.records[key].state != "" {
 			continue // it may still be down
 		}
-		if _, is := found[key]; !is && a.Kind != Moved && (listed || a.Kind == Problem) && !silent[a.On] {
+		if _, is := found[key]; !is && a.Kind != Moved && (listed || a.Kind == Problem) &&
+			(!silent[a.On] || a.Code == string(problem.Unreachable)) {
 			m.lasts(Alert{Key: key}, st.Time)
 		}
 	}
+	m.lost.fresh = false
 }
 
 // listsAllFailures reports whether a status has a row for every service with a failed server.
@@ -148,28 +161,56 @@ func (m *Machine) recognize(st *health.Status, ahead map[string]time.Duration) {
 
 // wrong has an alert for each director that has a problem: some may have it later than others.
 func (m *Machine) wrong(p health.Problem) (list []Alert) {
-	a := Alert{Kind: Problem, Subject: p.Subject, Severity: severityOf(p.Verdict), What: p.Text, Todo: p.Todo}
-	on := strings.Join(p.On, ", ")
-	head, said, ok := strings.Cut(p.Text, on+": ")
-	if on == "" || !ok {
-		a.Key = m.key("problem", p.Subject) + ": " + gist(strings.TrimPrefix(p.Text, p.Subject+": "))
-		return []Alert{a}
+	keys := p.Keys()
+	if p.Kind == node.EventPathProbe { // the directors only observe it
+		keys = []health.Key{{Code: p.Code, Subject: p.Subject}}
 	}
-	for _, name := range p.On {
-		a.On, a.Name, a.What = name, head+name, said
-		// The status makes this substitution only for a single director. The key must be the same
-		// however many directors have the problem.
-		own := strings.ReplaceAll(said, "this director", name)
-		if p.Subject == on {
-			a.Subject = name
+	for _, k := range keys {
+		a := Alert{Kind: Problem, Subject: k.Subject, On: k.Director, Code: string(k.Code), Severity: severityOf(p.Verdict),
+			What: p.Text, Todo: p.Todo, Key: m.key("problem", k.Subject)}
+		if k.Director != "" && k.Director != k.Subject {
+			a.Key += " on " + k.Director
 		}
-		a.Key = m.key("problem", a.Subject) + " on " + name + ": " + gist(own)
-		if p.Kind != "" {
-			a.Key += " (" + string(p.Kind) + ")" // different problems can begin with the same words
+		a.Key += ": " + k.Type()
+		if len(p.On) > 0 && k.Director != "" {
+			a.Name, a.What = k.Subject, p.Detail
+			if k.Director != k.Subject {
+				a.Name += " on " + k.Director
+			}
 		}
+		a.Problem = a.Key
 		list = append(list, a)
 	}
 	return list
+}
+
+// inherited are the open alerts of releases up to 25d85773, whose keys came from a problem's text.
+type inherited []Alert
+
+func (m *Machine) openedEarlier() (list inherited) {
+	for _, key := range slices.Sorted(maps.Keys(m.records)) {
+		if r := m.records[key]; r.alert.Kind == Problem && r.alert.Problem != key && r.state != "" {
+			list = append(list, r.alert)
+		}
+	}
+	return list
+}
+
+// continues gives a problem the identity of an alert that is already open for it, so that receivers get the
+// resolution under the key and labels that they know.
+func (list inherited) continues(a Alert) Alert {
+	at := slices.IndexFunc(list, func(o Alert) bool { return o.Problem == a.Problem })
+	if at < 0 {
+		at = slices.IndexFunc(list, func(o Alert) bool {
+			return o.Problem == "" && o.Subject == a.Subject && (o.On == a.On || o.On == "") &&
+				(o.Code == a.Code || o.Code == "" && o.Severity == a.Severity)
+		})
+	}
+	if at >= 0 {
+		list[at].Problem = a.Problem
+		a.Key, a.Code = list[at].Key, list[at].Code
+	}
+	return a
 }
 
 // failed are the real servers of a service that are down, and the service if it serves nobody.
@@ -195,23 +236,6 @@ func (m *Machine) failed(s health.ServiceStatus) (list []Alert) {
 	return list
 }
 
-// gist is the beginning of what a problem says, without numbers: the rest changes while it is the
-// same.
-func gist(text string) string {
-	const most = 4
-	var words []string
-	for word := range strings.FieldsSeq(text) {
-		bare := strings.TrimRight(word, ":;,")
-		if bare != "" && (bare[0] < '0' || bare[0] > '9') {
-			words = append(words, bare)
-		}
-		if bare != word || len(words) == most {
-			break
-		}
-	}
-	return strings.Join(words, " ")
-}
-
 // lasts notes how something is that is read from the status; without a severity it is well. It has
 // to be so for a while, but for checks, which have their own patience.
 func (m *Machine) lasts(a Alert, at time.Time) {
@@ -220,8 +244,11 @@ func (m *Machine) lasts(a Alert, at time.Time) {
 		r = &record{alert: a}
 		m.records[a.Key] = r
 	}
+	memberLost := a.Code == string(problem.Unreachable) || a.Code == string(problem.NoQuorum)
 	if r.next != a.Severity {
-		r.next, r.seen = a.Severity, m.now
+		if r.next, r.seen = a.Severity, m.now; memberLost && m.lost.fresh {
+			r.seen = m.lost.since
+		}
 	}
 	if r.state == a.Severity {
 		if a.Severity != "" {
@@ -247,5 +274,7 @@ func (m *Machine) lasts(a Alert, at time.Time) {
 	if a.Severity == "" { // people are told when it was over, not when that was certain
 		at = at.Add(r.seen - m.now)
 	}
-	m.change(a.Severity, at, a)
+	if m.change(a.Severity, at, a); memberLost && r.unsent == 1 && a.Severity != "" {
+		r.first = r.seen + lostAfter - Gather
+	}
 }

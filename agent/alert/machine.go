@@ -19,6 +19,7 @@ const (
 	// Hold is how long a problem has to last.
 	Hold = 4 * time.Second
 
+	lostAfter = 6 * time.Second // from the silence of a member to its message
 	lookSoon  = 2 * time.Second // while something is about to be told
 	lookEvery = 10 * time.Second
 	tellEvery = 15 * time.Second // the others, again
@@ -39,12 +40,20 @@ type Machine struct {
 	last     map[string]bool   // instances and services of the last status
 	pushed   time.Duration     // when a status first showed the present generation
 	pushedAs int64             // that generation
+	lost     silence
 	nextLook time.Duration
 	nextTell time.Duration
 	news     bool // for the others
 	parts    bool // it sends no more, and says a last time what people know: the others may not have heard
 	id       int
 	out      []Action
+}
+
+// silence is the state of Role.Silent.
+type silence struct {
+	on    bool
+	fresh bool // no status has been seen since it began
+	since time.Duration
 }
 
 // record is what is known of one thing.
@@ -62,7 +71,10 @@ type record struct {
 	flying  int           // changes in it
 	seen    time.Duration // of what is read from the status: since when it is as in next
 	next    string
-	split   splitBrain // the last one that a status showed after its end
+	// unplanned says that one of the unsent moves was not asked for by an operator.
+	unplanned bool
+	from      string     // the owner before the last move, by the journals
+	split     splitBrain // the last one that a status showed after its end
 }
 
 // New returns the machine of a director that knows what was told before.
@@ -96,6 +108,11 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 			m.nextTell = m.now + Hold // before the next one tells people again
 		}
 		m.sends = ev.Sends
+		if on := ev.Sends && ev.Silent > 0; on && !m.lost.on {
+			m.lost, m.nextLook = silence{true, true, m.now - min(ev.Silent, lostAfter)}, m.now
+		} else if !on {
+			m.lost = silence{}
+		}
 	case Delivered:
 		m.delivered(ev)
 	}
@@ -320,7 +337,7 @@ func (m *Machine) delivered(d Delivered) {
 			continue
 		}
 		r.told, r.toldAt, r.count = r.flown, m.now, r.flown.Count
-		r.unsent = max(0, r.unsent-r.flying)
+		r.unsent, r.unplanned = max(0, r.unsent-r.flying), false
 		r.first = m.now
 		m.news = true
 	}
@@ -334,11 +351,15 @@ func (r *record) words() (Alert, bool) {
 		a.Times = r.unsent
 	}
 	if a.Kind == Moved {
-		if a.Name, a.What = a.Subject, movedText(r.told.State, r.state); r.told.State == "" && !isSplit(r.state) {
+		from := cmp.Or(r.told.State, r.from)
+		if a.Name, a.What = a.Subject, movedText(from, r.state); from == "" && !isSplit(r.state) {
 			a.Severity = config.SeverityInfo
 		}
 		if r.hasUnreportedSplit() {
 			a.What, a.Severity, a.Since, a.Times = r.split.text(r.state), config.SeverityWarning, r.split.ended, 0
+		}
+		if isSplit(from) { // the last move is how the split brain began, not how it ended
+			a.Because, a.Cause = "", ""
 		}
 		a.Todo = "clusterctl why " + shellescape.Quote(a.Subject)
 		return a, true
@@ -356,7 +377,7 @@ func movedText(from, to string) string {
 	case isSplit(to):
 		return "had several owners at once (split brain): " + to
 	case isSplit(from):
-		return singleOwnerAgain + to
+		return "went back to a single owner: " + to
 	case from == "":
 		return "is now owned by " + to
 	case from == to:

@@ -38,10 +38,9 @@ func NewMessage(alerts []Alert, st *health.Status, ev *api.Events) Message {
 		if st != nil {
 			a.Name = named(a.Subject, st.VIPs)
 		}
-		// The story of the last move explains how a split brain began, not how it ended.
-		if ev != nil && !strings.HasPrefix(a.What, singleOwnerAgain) {
+		if ev != nil && a.Because == "" {
 			// Without a word of this move the last one before would be explained.
-			if story, err := why.Explain(ev, a.Subject, 0); err == nil &&
+			if story, err := why.Explain(ev, a.Subject, 0); err == nil && story.Stayed == "" &&
 				story.Transition.Time.Sub(a.Since).Abs() <= slack {
 				a.Because = story.Because
 			}
@@ -119,13 +118,18 @@ type group struct {
 
 // merged has one alert for several of which the same is told.
 func merged(alerts []Alert) (list []group) {
-	names := map[string][]string{}
+	names, subjects := map[string][]string{}, map[string]string{}
 	same := func(a Alert) string {
 		return strings.Join([]string{string(a.Kind), a.What, a.Because, fmt.Sprint(a.Over, a.Severity)}, "|")
 	}
 	for _, a := range alerts {
 		key := same(a)
-		if names[key] = append(names[key], a.Name); a.Name == "" || len(names[key]) == 1 {
+		name := a.Name
+		if subjects[key] == a.Subject && a.On != "" { // "VI_1 on d1, d2"
+			name = a.On
+		}
+		subjects[key] = a.Subject
+		if names[key] = append(names[key], name); a.Name == "" || len(names[key]) == 1 {
 			list = append(list, group{a, 1})
 		}
 	}
@@ -140,10 +144,6 @@ func merged(alerts []Alert) (list []group) {
 // some names a few of many.
 func some(names []string) string {
 	const shown = 3
-	head, _, on := strings.Cut(names[0], " on ")
-	for k := 1; k < len(names) && on; k++ { // "VI_1 on d1, d2"
-		names[k] = strings.TrimPrefix(names[k], head+" on ")
-	}
 	if n := len(names); n > shown+1 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), n-shown)
 	}
@@ -203,7 +203,7 @@ func (m Message) Legacy() Message {
 	}
 	m.VerdictTime, m.Alerts = time.Time{}, slices.Clone(m.Alerts)
 	for k := range m.Alerts {
-		m.Alerts[k].Code = ""
+		m.Alerts[k].Code, m.Alerts[k].Problem, m.Alerts[k].Cause = "", "", ""
 	}
 	return m
 }

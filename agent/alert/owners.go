@@ -8,13 +8,11 @@ import (
 	"time"
 
 	"quorate/api/health"
+	"quorate/config"
 )
 
 // ownerSeparator joins the owners of an instance in the state of its record during a split brain.
 const ownerSeparator = " + "
-
-// singleOwnerAgain begins the text of the alert about the end of a split brain.
-const singleOwnerAgain = "went back to a single owner: "
 
 func isSplit(state string) bool { return strings.Contains(state, ownerSeparator) }
 
@@ -47,6 +45,27 @@ func (m *Machine) checkOwners(st *health.Status, ahead map[string]time.Duration)
 		default:
 			m.correctOwner(r, v.Instance, owner, st.Time)
 		}
+		if r = m.records[m.key("vip", v.Instance)]; r != nil && r.state == owner && r.unsent > 0 && v.Because != "" &&
+			r.alert.Since.Sub(since).Abs() <= slack {
+			r.explain(v, st.Time)
+		}
+	}
+}
+
+// explain gives the alert of a move the cause that the status shows.
+func (r *record) explain(v health.VIPLine, now time.Time) {
+	var reasons []string
+	for _, reason := range v.Cause.Reasons {
+		reasons = append(reasons, string(reason))
+	}
+	r.alert.Because, r.alert.Cause = v.Because, strings.Join(reasons, ",")
+	if v.Cause.Planned() && !r.unplanned {
+		r.alert.Severity = config.SeverityInfo
+	}
+	r.unplanned = r.unplanned || len(reasons) > 0 && !v.Cause.Planned()
+	// A sender that failed may not have reported the previous owner.
+	if now.Sub(r.alert.Since) < time.Minute {
+		r.from = v.From
 	}
 }
 

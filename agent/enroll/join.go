@@ -24,6 +24,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/pulse"
+	"quorate/internal/released"
 	"quorate/node/host/statedir"
 )
 
@@ -124,7 +125,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	}
 	defer stop()
 	resp, err := askToJoin(ctx, tok, req, id.Cert)
-	if err != nil && strings.Contains(err.Error(), `unknown field "witness"`) {
+	if released.LacksField(err, "witness") {
 		err = api.Errorf(api.CodeConflict, "the cluster runs an older version that does not support witnesses").
 			WithHint("upgrade all directors first (clusterctl member list shows their versions); nothing was changed")
 	}

@@ -17,6 +17,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/pulse"
+	"quorate/internal/released"
 )
 
 // maxMembers limits JoinOptions.Members.
@@ -61,7 +62,7 @@ func findMember(ctx context.Context, o JoinOptions, tok *identity.Token, own tls
 			case err == nil:
 				tok.Members = []identity.TokenMember{{Address: address, Key: key}}
 				return nil
-			case strings.Contains(err.Error(), `unknown field "proof"`):
+			case released.LacksField(err, "proof"):
 				refusal = api.Errorf(api.CodeConflict, "the member at %s is too old for join secrets", address).
 					WithHint("upgrade it, or join with a token: clusterctl member add")
 			case errors.As(err, &e) && e.Code != api.CodeStore:

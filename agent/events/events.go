@@ -11,6 +11,8 @@ import (
 	"quorate/agent/fleet"
 	"quorate/agent/journal"
 	"quorate/api"
+	"quorate/api/health"
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
@@ -82,7 +84,12 @@ func (f *Feed) Events(r *http.Request) (any, error) {
 
 // Since asks all directors for their journals.
 func (f *Feed) Since(ctx context.Context, since time.Time) api.Events {
-	return f.gather(ctx, since, f.journal.List(since), (*api.Client).Entries)
+	return f.Of(ctx, since, nil)
+}
+
+// Of is like Since, but does not wait again for the members that did not answer in reports.
+func (f *Feed) Of(ctx context.Context, since time.Time, reports []health.Report) api.Events {
+	return f.gather(ctx, since, f.journal.List(since), reports, (*api.Client).Entries)
 }
 
 // Audit answers who has changed what, by way of any director.
@@ -91,15 +98,15 @@ func (f *Feed) Audit(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.gather(r.Context(), since, f.journal.Audit(since), (*api.Client).OwnAudit), nil
+	return f.gather(r.Context(), since, f.journal.Audit(since), nil, (*api.Client).OwnAudit), nil
 }
 
 // gather lays what this director remembers and what the others do side by side.
-func (f *Feed) gather(ctx context.Context, since time.Time, own []node.Entry,
+func (f *Feed) gather(ctx context.Context, since time.Time, own []node.Entry, reports []health.Report,
 	ask func(*api.Client, context.Context, time.Time) ([]node.Entry, time.Time, error)) api.Events {
 	ctx, cancel := context.WithTimeout(ctx, askBudget)
 	defer cancel()
-	out := api.Events{Entries: own, Silent: map[string]string{},
+	out := api.Events{Entries: own, Silent: map[string]string{}, Failures: map[string]problem.Failure{},
 		Addresses: map[string]string{}}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -110,6 +117,12 @@ func (f *Feed) gather(ctx context.Context, since time.Time, own []node.Entry,
 		if m.ID == f.fleet.Self().ID {
 			continue
 		}
+		if at := slices.IndexFunc(reports, func(r health.Report) bool { return r.Member.ID == m.ID && r.Status == nil }); at >= 0 {
+			mu.Lock()
+			out.Silent[m.Name], out.Failures[m.Name] = reports[at].Err, reports[at].Failure
+			mu.Unlock()
+			continue
+		}
 		wg.Go(func() {
 			asked := f.fleet.Now()
 			es, showed, err := ask(f.fleet.Client(m), ctx, since)
@@ -117,7 +130,7 @@ func (f *Feed) gather(ctx context.Context, since time.Time, own []node.Entry,
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				out.Silent[m.Name] = api.AsError(err).Message
+				out.Silent[m.Name], out.Failures[m.Name] = api.AsError(err).Message, api.AsError(err).Failure()
 				return
 			}
 			for _, e := range es {

@@ -13,6 +13,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/cluster/stream"
 	"quorate/internal/nowait"
@@ -33,6 +34,10 @@ type Members struct {
 	Next func(m cluster.Member) string
 	// Timeout is how long Reports waits for a member. The default is StatusBudget.
 	Timeout time.Duration
+	// Journals returns the events of the members that answered in reports. Without it, a status has no causes.
+	Journals func(ctx context.Context, since time.Time, reports []health.Report) api.Events
+
+	explained explained
 }
 
 // All are the members as far as this one knows, itself included.

@@ -14,6 +14,8 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/problem"
+	"quorate/internal/released"
 )
 
 // StatusBudget is how long status waits for another member: an operator in an incident must not.
@@ -49,13 +51,16 @@ func (f *Members) ReportsOf(ctx context.Context, members []cluster.Member) []hea
 				}
 				e := api.AsError(err)
 				out[i].Next = f.Next(m)
-				out[i].Err, out[i].Denied = e.Message, e.Code == api.CodeDenied && strings.Contains(e.Message,
-					api.NotMember)
-				if _, said, ok := strings.Cut(e.Message, api.NotMember+"; "); ok && out[i].Denied {
-					said, as, _ := strings.Cut(said, JoinsAs)
-					if identity.CheckName(as) != nil { // an older version does not say
-						as = self.Name
-					}
+				out[i].Err, out[i].Failure = e.Message, e.Failure()
+				out[i].Denied = e.Code == api.CodeDenied && out[i].Failure == problem.NotMember
+				said, as := e.Dropped, e.JoinAs
+				if said == "" {
+					said, as = released.Dropped(e.Message)
+				}
+				if identity.CheckName(as) != nil { // an older version does not say
+					as = self.Name
+				}
+				if said != "" && out[i].Denied {
 					out[i].GivenUp, out[i].JoinAs = api.Printable(said, 300), as
 				}
 				return
@@ -89,6 +94,7 @@ func (f *Members) Status(ctx context.Context) *health.Status {
 		}
 		st = health.Merge(self.Name, reports, f.Now())
 	}
+	f.explain(ctx, st, reports)
 	return st
 }
 

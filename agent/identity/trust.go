@@ -15,6 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/internal/problem"
 	"quorate/node/host/statedir"
 )
 
@@ -306,7 +307,7 @@ func LoadRoster(dir string) (raftstore.Roster, error) {
 // Mismatch says that a member's address leads to somebody else.
 func Mismatch(m cluster.Member, address string) error {
 	name := cmp.Or(m.Name, "the member")
-	return api.Errorf(api.CodeDenied, "the host at %s %s %s", address, api.WrongKey, name).
+	return api.Errorf(api.CodeDenied, "the host at %s %s %s", address, api.WrongKey, name).Because(problem.WrongKey).
 		WithHint("if %[1]s was reinstalled or lost its state directory, run clusterctl member replace "+
 			"%[1]s. Otherwise, another host has taken its IP address", shellescape.Quote(cmp.Or(m.Name, "NAME")))
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorate/node"
+	"quorate/vrrp"
 )
 
 // Why says why somebody got nothing at the member's port.
@@ -203,7 +204,7 @@ func (c *Callers) Conditions(now time.Time) (out []node.Condition) {
 		if e.alarmed.IsZero() || now.Sub(e.alarmed) >= callersCalm {
 			continue
 		}
-		out = append(out, node.Condition{Kind: kinds[k.why].kind, Todo: kinds[k.why].todo,
+		out = append(out, node.Condition{Kind: kinds[k.why].kind, Case: vrrp.Case(k.member), Todo: kinds[k.why].todo,
 			Since: e.since, Last: e.last,
 			Text: fmt.Sprintf("%s (from %s, since %s)", k.text(), e.who(),
 				e.since.UTC().Format("15:04:05 UTC"))})

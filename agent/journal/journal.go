@@ -109,7 +109,7 @@ func (e *entry) subject() string {
 
 // Add enters what has happened. It waits for no disk.
 func (j *Journal) Add(e node.Entry) {
-	for _, s := range []*string{&e.Detail, &e.Trigger, &e.Instance} {
+	for _, s := range []*string{&e.Detail, &e.Todo, &e.Trigger, &e.Instance} {
 		if len(*s) > maxText {
 			*s = strings.ToValidUTF8((*s)[:maxText], "") + " …"
 		}
@@ -156,6 +156,16 @@ func (r *ring) drop(at int) {
 
 // List returns the entries since an instant, oldest first, without those of the audit.
 func (j *Journal) List(since time.Time) []node.Entry { return j.since(since, j.rings[:2]) }
+
+// Mark returns a number that changes with each entry that can explain a move.
+func (j *Journal) Mark() uint64 {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if list := j.rings[0].entries; len(list) > 0 {
+		return list[len(list)-1].number
+	}
+	return 0
+}
 
 // Audit returns who has changed what since then.
 func (j *Journal) Audit(since time.Time) []node.Entry { return j.since(since, j.rings[2:]) }

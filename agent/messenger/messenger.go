@@ -24,7 +24,6 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/notify"
@@ -51,19 +50,19 @@ type Config struct {
 const (
 	fileName = "alerts.json"
 	// roleEvery is how often a director looks whether it is the one to send, and leaderless is how
-	// long it waits for a leader before others count.
+	// long it waits for a leader before others count. After its own start it waits for starting.
 	roleEvery  = time.Second
-	leaderless = 15 * time.Second
-	// history is how far back the cause of a move is looked for.
-	history = 10 * time.Minute
+	leaderless = 2 * time.Second
+	starting   = 15 * time.Second
 )
 
 // Messenger is that of one director. Only the one that leads the cluster sends.
 type Messenger struct {
 	cfg   Config
 	input chan any
-	// quorum is when there was a leader; watchRole's
-	quorum time.Time
+	// Of watchRole alone: when there last was a leader, and when all members last answered.
+	led, whole time.Time
+	wanted     atomic.Bool // there are receivers
 
 	// Of Run alone:
 	rules     alert.Rules
@@ -91,13 +90,17 @@ type Messenger struct {
 
 // New returns one that does nothing before Run.
 func New(cfg Config) *Messenger {
-	return &Messenger{cfg: cfg, input: make(chan any, 100), open: map[int]int{}, quorum: time.Now(),
+	return &Messenger{cfg: cfg, input: make(chan any, 100), open: map[int]int{}, led: time.Now().Add(starting - leaderless),
+		whole:    time.Now().Add(starting - leaderless),
 		relaying: make(chan struct{}, 1), pending: map[string]alert.Told{}, mail: notify.NewRelayState(cfg.Log)}
 }
 
 type (
-	heard  []alert.Told
-	role   struct{ sends bool }
+	heard []alert.Told
+	role  struct {
+		sends  bool
+		silent time.Duration // see alert.Role
+	}
 	looked struct{ status *health.Status }
 	worded struct {
 		id int
@@ -172,6 +175,7 @@ func (m *Messenger) take(ctx context.Context, v any) {
 	switch v := v.(type) {
 	case alert.Rules:
 		m.rules = v
+		m.wanted.Store(v.Any())
 		m.receivers(ctx)
 	case heard:
 		m.inherit(v)
@@ -183,6 +187,9 @@ func (m *Messenger) take(ctx context.Context, v any) {
 		if v.sends = v.sends && m.rules.Any(); v.sends != m.sends {
 			m.follow(v.sends)
 			m.setRole(ctx, v.sends)
+		}
+		if v.sends {
+			m.step(ctx, alert.Role{Sends: true, Silent: v.silent})
 		}
 	case looked:
 		m.status, m.looking = v.status, false
@@ -247,10 +254,9 @@ func (m *Messenger) step(ctx context.Context, ev alert.Event) {
 	}
 }
 
-// word puts alerts into words, for which the other directors are asked.
+// word puts alerts into words, and signs the message.
 func (m *Messenger) word(ctx context.Context, s alert.Send, st *health.Status) {
-	ev := m.cfg.Feed.Since(ctx, m.cfg.Fleet.Now().Add(-history))
-	msg := alert.NewMessage(s.Alerts, st, &ev)
+	msg := alert.NewMessage(s.Alerts, st, nil)
 	m.sign(&msg)
 	m.report(ctx, worded{s.ID, msg})
 }
@@ -395,36 +401,6 @@ func (m *Messenger) receivers(ctx context.Context) {
 		}
 		m.conditions()
 	}
-}
-
-// watchRole finds out until ctx ends whether this director is the one to send.
-func (m *Messenger) watchRole(ctx context.Context) {
-	for ctx.Err() == nil {
-		m.say(role{m.isSender(ctx)})
-		pulse.Sleep(ctx, pulse.Next(roleEvery))
-	}
-}
-
-// isSender says whether this director leads the cluster or, if nobody does for a while, is the
-// first of those that answer it.
-func (m *Messenger) isSender(ctx context.Context) bool {
-	self := m.cfg.Fleet.Self()
-	if st := m.cfg.Store(); st != nil {
-		if now := st.Status(); now.HasQuorum {
-			m.quorum = time.Now()
-			return now.Leader == self.ID
-		}
-	}
-	if time.Since(m.quorum) < leaderless || m.cfg.Fleet.Own().Removed != nil {
-		return false
-	}
-	first := self.Self()
-	for _, r := range m.cfg.Fleet.Reports(ctx) {
-		if r.Status != nil && r.Status.Removed == nil && cmp.Compare(r.Member.ID, first.ID) < 0 {
-			first = r.Member
-		}
-	}
-	return first.ID == self.ID
 }
 
 // Letter is the body of POST /api/v1/deliver: a director has a message for somebody whom it does

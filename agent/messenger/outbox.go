@@ -161,7 +161,7 @@ func (o *outbox) next() *letter {
 		return nil
 	}
 	l := o.queue[0]
-	o.queue[0], l.unconfirmed = letter{}, true
+	o.queue[0] = letter{}
 	o.queue, o.current = o.queue[1:], &l
 	return o.current
 }
@@ -218,7 +218,7 @@ func (o *outbox) deliver(ctx context.Context, l letter, say func(outcome)) {
 			!r.limits.Stateful && time.Since(l.m.Time) > tooOld
 		wait := max(r.limits.Interval, throttled.Wait)
 		o.mu.Lock()
-		if o.current.unconfirmed = false; out.last {
+		if out.last {
 			o.current = nil
 		} else {
 			wait = max(wait, pause)

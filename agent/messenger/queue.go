@@ -17,8 +17,6 @@ const (
 type letter struct {
 	ids []int // the alert.Send actions whose alerts it has; none if it was inherited from another sender
 	m   alert.Message
-	// unconfirmed is set during the first attempt, when the receiver may already have the letter.
-	unconfirmed bool
 }
 
 // queue holds the letters that wait for one receiver.

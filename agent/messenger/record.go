@@ -31,9 +31,6 @@ func (m *Messenger) notePending() {
 			if len(l.ids) > 0 && !slices.ContainsFunc(l.ids, func(id int) bool { return m.open[id] == 0 }) {
 				continue // no receiver has it, so the next sender finds it in the status
 			}
-			if l.unconfirmed && !o.limits.Stateful {
-				continue // it has most likely arrived, and people would see a repetition
-			}
 			for _, a := range l.m.Alerts {
 				t := m.pending[a.Key]
 				t.Alert, t.At, t.Backlog = a, a.Since, cmp.Or(t.Backlog, &alert.Backlog{})

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"quorate/api"
+	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/node"
 )
@@ -29,6 +30,8 @@ type Exporter struct {
 	Services func(context.Context, node.ServiceQuery) (node.ServicePage, error)
 	Events   func() map[node.EventKind]uint64
 	Publish  func(topic string, data []byte) error
+	// Status is that of the whole cluster. It may be nil.
+	Status func(context.Context) *health.Status
 
 	mu      sync.Mutex
 	began   time.Time
@@ -131,7 +134,18 @@ func (e *Exporter) Serve(r *http.Request) (any, error) {
 				"from 0 to %d", text, mostServers)
 		}
 	}
+	var asking sync.WaitGroup
+	var problems []health.Problem
+	if e.Status != nil {
+		asking.Go(func() {
+			ctx, cancel := context.WithTimeout(r.Context(), servicesWait)
+			defer cancel()
+			problems = e.Status(ctx).Problems
+		})
+	}
 	e.look(r.Context(), &v, most)
+	asking.Wait()
+	v.Problems = problems
 	return func(w http.ResponseWriter) { serve(w, r, v) }, nil
 }
 

@@ -33,6 +33,8 @@ var own = []family{
 	{"quorate_start_time_seconds", gauge, "", "start time of the cluster worker, in seconds since the epoch"},
 	{"quorate_condition", gauge, "kind severity",
 		"current problems by kind and severity (critical, warning or remark); docs/events.md lists the kinds"},
+	{"quorate_problems", gauge, "code severity impact",
+		"problems of the whole cluster as this director's status shows them; docs/problems.md lists the codes"},
 	{"quorate_events_total", counter, "event",
 		"events on this director by kind; docs/events.md lists the kinds"},
 	{"quorate_left_out", gauge, "what",

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"quorate/api"
+	"quorate/api/health"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/vrrp"
@@ -16,6 +17,7 @@ import (
 // View is what a director knows at one moment.
 type View struct {
 	Node     api.NodeStatus
+	Problems []health.Problem
 	Flows    api.Flows
 	Services []node.ServiceDetail // of very many a part
 	Events   map[node.EventKind]uint64
@@ -102,6 +104,14 @@ func (s *samples) node() {
 	}
 	for k, many := range wrong {
 		s.add("quorate_condition", float64(many), k[0], k[1])
+	}
+	problems := map[[3]string]int{}
+	for _, p := range s.Problems {
+		severity := map[health.Verdict]string{health.Healthy: "remark", health.Degraded: "warning", health.Critical: "critical"}
+		problems[[3]string{string(p.Code), severity[p.Verdict], string(p.Impact)}]++
+	}
+	for k, many := range problems {
+		s.add("quorate_problems", float64(many), k[:]...)
 	}
 	for kind, many := range withZeros(s.Events, node.EventKinds()) {
 		s.add("quorate_events_total", float64(many), string(kind))

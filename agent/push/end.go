@@ -13,6 +13,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/rollout"
 	"quorate/config"
+	"quorate/internal/problem"
 	"quorate/internal/pulse"
 	"quorate/node"
 )
@@ -97,10 +98,8 @@ func (p *push) foreignRouters(ctx context.Context) []string {
 	}
 	after := p.Fleet.Reports(ctx)
 	return foundLines(slices.DeleteFunc(problems(p.Fleet.Self().Name, after), func(x health.Problem) bool {
-		return !slices.ContainsFunc(after, func(r health.Report) bool {
-			return r.Status != nil && slices.ContainsFunc(r.Status.Heard,
-				func(h node.HeardRouter) bool { return h.MAC != "" && strings.Contains(x.Text, h.MAC) })
-		})
+		return !slices.Contains([]node.EventKind{node.EventVRRPConflict, node.EventVRRPClaimed, node.EventVRRPDuplicate,
+			node.EventVRRPMoved}, x.Kind) && x.Code != problem.ForeignOwner
 	}))
 }
 
@@ -130,20 +129,15 @@ func newProblems(self string, before, after []health.Report) []string {
 	if len(before) == 0 || len(after) == 0 {
 		return nil // nobody has watched
 	}
-	words := func(text string) string { // without how long, how many
-		return strings.Map(func(r rune) rune {
-			if r >= '0' && r <= '9' {
-				return -1
-			}
-			return r
-		}, text)
-	}
-	old := map[string]bool{}
+	old := map[health.Key]bool{}
 	for _, x := range problems(self, before) {
-		old[words(x.Text)] = true
+		for _, k := range x.Keys() {
+			old[k] = true
+		}
 	}
 	return foundLines(slices.DeleteFunc(problems(self, after), func(x health.Problem) bool {
-		return old[words(x.Text)] || x.Kind == node.EventClusterLocal // its text follows the generation
+		return x.Kind == node.EventClusterLocal || // a remark before, if quorum was missing
+			!slices.ContainsFunc(x.Keys(), func(k health.Key) bool { return !old[k] })
 	}))
 }
 
@@ -198,7 +192,7 @@ func (p *push) unsure(err error) error {
 	if e.Code == api.CodeTimeout {
 		e.Code = api.CodeNoQuorum
 	}
-	e.Message = "the push may or may not have been committed: " + e.Message
+	e.Cause, e.Message = problem.Uncertain, "the push may or may not have been committed: "+e.Message
 	why, once := "cluster quorum was lost", "clusterctl status shows that quorum is restored"
 	if e.Code == api.CodeStore {
 		why, once = "the store of this director failed", "clusterctl status no longer reports a store problem"

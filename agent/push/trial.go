@@ -13,6 +13,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/rollout"
 	"quorate/config"
+	"quorate/internal/problem"
 	"quorate/node"
 	"quorate/node/directors"
 )
@@ -169,18 +170,14 @@ func removal(was, is *config.Config) error {
 }
 
 // healthOf is what a director says of itself.
-func healthOf(r health.Report) directors.Health {
+func healthOf(r health.Report, all []health.Problem) directors.Health {
 	st := r.Status
 	h := directors.Health{Director: r.Member.Name, Time: st.Time, Instances: st.Instances, Services: st.Services,
 		Counts: st.Counts, Conditions: st.Conditions, Heard: st.Heard, Trackers: st.Trackers}
-	for _, w := range st.Workers {
-		switch {
-		case !w.Alive:
-			h.Wrong = append(h.Wrong, "the "+w.Worker+" worker is not responding")
-		case w.Crashes():
-			h.Wrong = append(h.Wrong, "the "+w.Worker+" worker crashes repeatedly")
-		case w.Worker == "vrrp" && w.Late > time.Second:
-			h.Wrong = append(h.Wrong, "the vrrp worker is sending adverts late")
+	h.Problems = map[problem.Key]string{}
+	for _, p := range all {
+		if p.Subject == h.Director && p.Director == h.Director {
+			h.Problems[p.Keys()[0]] = p.Detail
 		}
 	}
 	return h
@@ -189,11 +186,12 @@ func healthOf(r health.Report) directors.Health {
 // watch compares what the directors say with what they said before the push.
 func (p *push) watch(reports []health.Report, n int64, ev *rollout.Seen) {
 	var now []directors.Health
+	all := problems(p.Fleet.Self().Name, reports)
 	for _, r := range reports {
 		if r.Status == nil {
 			continue
 		}
-		h := healthOf(r)
+		h := healthOf(r, all)
 		h.BGP = p.routing(r, n)
 		if p.req.ForceVRID { // who uses it as well is known
 			h.Conditions = slices.DeleteFunc(slices.Clone(h.Conditions),

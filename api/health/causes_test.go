@@ -36,29 +36,3 @@ func TestFailedStoreSuppressesGuesses(t *testing.T) {
 		}
 	}
 }
-
-func TestCrashLoopIsFlap(t *testing.T) {
-	const (
-		back = `inst d1 VI_1 MASTER since=%[1]s was=1 reason=preempt detail=priority_150_>_100_from_10.0.0.2,
-			inst d2 VI_1 BACKUP since=%[1]s was=%[2]d reason=higher-priority`
-		away = `inst d1 VI_1 BACKUP since=%[1]s reason=startup
-			inst d2 VI_1 MASTER since=%[1]s was=%[2]d reason=master-down detail=no_advert_from_10.0.0.1`
-	)
-	for _, c := range []struct {
-		instances, since    string
-		takeovers, restarts int
-		want                string
-	}{
-		{back, "9s", 3, 3, "flap"},
-		{away, "9s", 3, 3, "flap"},
-		{back, "9s", 3, 1, "preempt"},     // one restart, such as an upgrade
-		{away, "9s", 1, 3, "master-down"}, // the VIP moved once
-		{away, "2h", 3, 3, "master-down"}, // before the crashes began
-	} {
-		list := reports(t, "node d1\nnode d2\n"+fmt.Sprintf(c.instances, c.since, c.takeovers))
-		list[0].Status.Workers[0].Restarts = c.restarts
-		if got := health.Merge("d1", list, apitest.Now).VIPs[0]; got.Reason != c.want {
-			t.Errorf("%+v: got %s: %s", c, got.Reason, got.Detail)
-		}
-	}
-}

@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"quorate/api"
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
@@ -30,6 +30,22 @@ type finding struct {
 	node.Condition
 	on    []string
 	known bool // the remedy follows from what is known here, or this member has it as well
+	// peer is the member that the condition is about, and remedies are those that follow from that.
+	peer     string
+	remedies []Remedy
+}
+
+// cause returns what the condition itself proves.
+func (f finding) cause() Cause {
+	switch {
+	case f.Kind == node.EventVRRPFiltered && len(f.on) == 1:
+		return problem.Because(f.on[0], problem.Firewall)
+	case f.Kind == node.EventVRRPMute && f.Case == node.CaseFirewall && len(f.on) == 1:
+		return problem.Because(f.on[0], problem.SendFailed)
+	case f.Kind == node.EventVRRPCutOff, f.Kind == node.EventLinkLoss:
+		return Cause{Director: f.peer, Peer: f.on[0], Reasons: []problem.Reason{problem.Firewall, problem.Partition}}
+	}
+	return Cause{}
 }
 
 // mergeConditions tells what the directors know to be wrong. What several say in the same words is
@@ -74,8 +90,11 @@ func (s *Status) mergeConditions(reports []Report) {
 		case f.Remark:
 			v = Healthy
 		}
-		s.Problems = append(s.Problems, Problem{Verdict: v, Subject: subject, Text: text, Todo: todo, On: f.on,
-			Kind: f.Kind})
+		p := s.note(v, Code(f.Kind), subject, text, todo).as(string(f.Case))
+		p.On, p.Kind, p.Cause, p.Remedies = f.on, f.Kind, f.cause(), f.remedies
+		if f.Kind != node.EventPathProbe {
+			p.Detail = f.Text
+		}
 	}
 }
 
@@ -96,7 +115,7 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			switch {
 			case c.Kind == node.EventServiceAddress: // see mergeHomeless
 				continue
-			case c.Kind == node.EventVRRPNoLease && s.unleased != nil: // see judgeOwner
+			case c.Kind == node.EventVRRPNoLease && c.Case != node.CaseUnfenced && s.unleased != nil: // see judgeOwner
 				continue
 			case c.Kind == node.EventVRRPClaimed && (better[c.MAC] || alone && name != "" || cutOff[name]):
 				// that one may well be the owner, or was
@@ -106,18 +125,23 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			case outdated(c, r, names, reports), r.Status.SessionDown(c):
 				continue
 			}
-			f := finding{Condition: c, known: r.Member.Name == s.From}
+			f := finding{Condition: c, known: r.Member.Name == s.From, peer: name}
 			if name != "" && slices.Contains(elsewhere, c.Kind) {
 				f.Text = named(c, name)
 				if c.Kind == node.EventVRRPClaimed && c.Addr.IsValid() {
 					f.Todo, f.known = takeAway(name, c.Addr, reports), true
+					f.remedies = []Remedy{{On: name, Command: []string{"ip", "addr", "flush", "to", c.Addr.String()}}}
 				}
+			}
+			if c.Kind == node.EventClusterLocal && r.Status.Store.HasQuorum {
+				f.remedies = []Remedy{{On: r.Member.Name, Command: []string{"clusterctl", "local", "adopt"}},
+					{On: r.Member.Name, Command: []string{"clusterctl", "local", "discard"}}}
 			}
 			if c.Kind == node.EventIPVSMissing && r.owns() {
 				f.Critical = true // clients are sent here
 			}
 			at := slices.IndexFunc(all, func(o finding) bool {
-				return o.Kind == f.Kind && o.Subject == f.Subject && o.Text == f.Text && o.Todo == f.Todo
+				return o.Kind == f.Kind && o.Subject == f.Subject && o.Case == f.Case && o.Text == f.Text && o.Todo == f.Todo
 			})
 			if at < 0 {
 				at, all = len(all), append(all, f)
@@ -134,8 +158,8 @@ func (s *Status) findings(reports []Report) (all []finding) {
 // named is the text of a condition with the name of the member that it is about, instead of an address.
 func named(c node.Condition, name string) string {
 	for _, known := range []string{cmp.Or(c.Peer, "another host") + " (" + c.MAC + ")", c.Peer, c.MAC} {
-		if known != "" && strings.Contains(c.Text, known) {
-			return strings.Replace(c.Text, known, name, 1)
+		if text := strings.Replace(c.Text, known, name, 1); known != "" && text != c.Text {
+			return text
 		}
 	}
 	return c.Text
@@ -164,35 +188,6 @@ func (f finding) words() (subject, text, todo string) {
 		todo = on + " says: " + todo
 	}
 	return subject, text, todo
-}
-
-// mergeHomeless tells of services whose address no director has. One that does not answer may have
-// it.
-func (s *Status) mergeHomeless(reports []Report) {
-	lack := map[string]int{}
-	directors := 0
-	for _, r := range reports {
-		if r.Member.Witness {
-			continue
-		}
-		directors++
-		if r.Status == nil {
-			return
-		}
-		for _, c := range r.Status.Conditions {
-			if c.Kind == node.EventServiceAddress {
-				lack[c.Subject]++
-			}
-		}
-	}
-	for _, a := range slices.Sorted(maps.Keys(lack)) {
-		if lack[a] == directors {
-			s.note(Degraded, a, "no director holds the address "+a+", so clients cannot reach its "+
-				"virtual_server",
-				"add the address to a virtual_ipaddress block, or remove the virtual_server: "+
-					"clusterctl edit")
-		}
-	}
 }
 
 // takeAway is how a member is rid of an address that it has without being its owner. clusterd
@@ -315,51 +310,4 @@ func hosts(reports []Report) (names map[string]string, better map[string]bool) {
 		}
 	}
 	return names, better
-}
-
-// clockWarning is the difference between clocks from which journals are hard to read together and a
-// join token ends too early.
-const clockWarning = 5 * time.Second
-
-// Skews says whose clock differs from the one in the middle: by how much it is ahead.
-func Skews(reports []Report) map[string]time.Duration {
-	var all []time.Duration
-	for _, r := range reports {
-		if r.Status != nil {
-			all = append(all, r.Ahead)
-		}
-	}
-	out := map[string]time.Duration{}
-	if len(all) < 2 {
-		return out
-	}
-	slices.Sort(all)
-	middle := all[(len(all)-1)/2]
-	for _, r := range reports {
-		if d := r.Ahead - middle; r.Status != nil && d.Abs() >= clockWarning {
-			out[r.Member.Name] = d
-		}
-	}
-	return out
-}
-
-// SkewText says in words how far the clock of a director is off.
-func SkewText(ahead time.Duration) string {
-	word := "ahead of"
-	if ahead < 0 {
-		word = "behind"
-	}
-	return fmt.Sprintf("its clock is %s %s the other members", ahead.Abs().Round(time.Second), word)
-}
-
-func (s *Status) mergeClocks(reports []Report) {
-	skews := Skews(reports)
-	for k := range s.Nodes {
-		n := &s.Nodes[k]
-		if d := skews[n.Name]; d != 0 {
-			n.Ahead = d
-			s.note(Degraded, n.Name, n.Name+": "+SkewText(d),
-				fmt.Sprintf("on %s: timedatectl; systemctl restart chrony", n.Name))
-		}
-	}
 }

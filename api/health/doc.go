@@ -1,11 +1,10 @@
-// Package health makes one picture of what all directors say, or fail to say: what GET
-// /api/v1/status answers, and clusterctl status shows.
+// Package health turns what all directors report, or fail to report, into one status with a list of problems.
+// It is the answer to GET /api/v1/status, and the source of every view of what is wrong.
 //
 //	s := health.Merge("d1", reports, time.Now())
 //	fmt.Println(s.Verdict, s.Problems)
 //
-// Merge (status.go) is a pure function and needs no quorum. A virtual address with two owners, or
-// none, is Critical (vips.go); anything an operator should look at is Degraded, and says what to do
-// next. silent.go finds out why a director does not answer, conditions.go what the directors have
-// noticed themselves, tolerance.go what may still be lost.
+// Merge (status.go) is a pure function and needs no quorum. Each other file is named after a subject, and has the
+// detection, severity and remedy of its problems. Problems that a single director can see, its conditions, are
+// detected in that director's workers, and only merged here (conditions.go).
 package health

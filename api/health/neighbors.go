@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"quorate/internal/problem"
 	"quorate/node"
 	"quorate/node/announce"
 )
@@ -86,7 +87,7 @@ func (s *Status) checkNeighbor(l NeighborLine) {
 			remarks = append(remarks, x)
 		}
 	}
-	note := func(v Verdict, what string, list []DirectorSession) {
+	note := func(v Verdict, which, what string, list []DirectorSession) {
 		if len(list) == 0 {
 			return
 		}
@@ -98,12 +99,11 @@ func (s *Status) checkNeighbor(l NeighborLine) {
 				causes = append(causes, x.Error)
 			}
 		}
-		s.Problems = append(s.Problems, Problem{Verdict: v, Subject: l.Neighbor.String(), Kind: node.EventBGPDown,
-			Text: fmt.Sprintf("%s between router %v and %s: %s", what, l.Neighbor, strings.Join(names, ", "),
-				cmp.Or(strings.Join(causes, "; "), "connecting")),
-			Todo: cmp.Or(todo, "if this persists: clusterctl doctor")})
+		s.note(v, problem.SessionDown, l.Neighbor.String(), fmt.Sprintf("%s between router %v and %s: %s", what,
+			l.Neighbor, strings.Join(names, ", "), cmp.Or(strings.Join(causes, "; "), "connecting")),
+			cmp.Or(todo, "if this persists: clusterctl doctor")).as(which).Kind = node.EventBGPDown
 	}
-	note(Degraded, "no BGP session", down)
-	note(Degraded, "BFD is down", noBFD)
-	note(Healthy, "BGP session", remarks)
+	note(Degraded, "", "no BGP session", down)
+	note(Degraded, "bfd", "BFD is down", noBFD)
+	note(Healthy, "remark", "BGP session", remarks)
 }

@@ -8,6 +8,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
@@ -33,22 +34,24 @@ func (s *Status) mergeOrders(reports []Report) {
 		for k := range s.Nodes {
 			if n := &s.Nodes[k]; o.Drains() && n.Name == o.Node {
 				n.Drained = &o
-				s.note(Healthy, n.Name, n.Name+": "+o.String()+", since "+api.Day(o.Time)+until,
-					"to end the drain: clusterctl undrain "+shellescape.Quote(n.Name))
+				s.note(Healthy, problem.Drained, n.Name, n.Name+": "+o.String()+", since "+api.Day(o.Time)+until,
+					"to end the drain: clusterctl undrain "+shellescape.Quote(n.Name)).
+					of(n.Name, problem.Drain).fix("", "clusterctl", "undrain", n.Name)
 			}
 		}
 		if o.Drains() && !slices.ContainsFunc(reports, func(r Report) bool { return r.Member.Name == o.Node }) {
-			s.note(Healthy, o.Node, o.Node+": "+o.String()+", since "+api.Day(o.Time)+until+
+			s.note(Healthy, problem.Drained, o.Node, o.Node+": "+o.String()+", since "+api.Day(o.Time)+until+
 				". "+o.Node+" is not a cluster member yet; the drain takes effect when it joins",
-				"to clear the drain: clusterctl undrain "+shellescape.Quote(o.Node))
+				"to clear the drain: clusterctl undrain "+shellescape.Quote(o.Node)).fix("", "clusterctl", "undrain", o.Node)
 		}
 		told := false
 		for k := range s.VIPs {
 			if l := &s.VIPs[k]; !o.Drains() && l.Owner == o.Node && s.orders(o, l.Instance) {
 				l.Moved = &o
 				if !told {
-					s.note(Healthy, l.Instance, l.Instance+": "+o.String()+", since "+api.Day(o.Time)+until,
-						"to clear the override: clusterctl failover --undo "+shellescape.Quote(l.Instance))
+					s.note(Healthy, problem.ManualFailover, l.Instance, l.Instance+": "+o.String()+", since "+api.Day(o.Time)+until,
+						"to clear the override: clusterctl failover --undo "+shellescape.Quote(l.Instance)).
+						of(o.Node, problem.Failover).fix("", "clusterctl", "failover", "--undo", l.Instance)
 				}
 				told = true
 			}
@@ -88,9 +91,10 @@ func (s *Status) mergeLocal(n *NodeLine, r Report, reports []Report) {
 			name = other.JoinAs
 		}
 	}
-	s.Problems = slices.Insert(s.Problems, 0, Problem{Verdict: Degraded, Subject: n.Name,
-		Text: fmt.Sprintf("%[1]s must rejoin: it was %[2]s. Until it rejoins, %[1]s %[3]s", n.Name, o, effect),
-		Todo: api.JoinAnew(r.Member, o.By, name)})
+	s.Problems = slices.Insert(s.Problems, 0, Problem{Verdict: Degraded, Code: problem.Dropped, Subject: n.Name,
+		Director: n.Name,
+		Text:     fmt.Sprintf("%[1]s must rejoin: it was %[2]s. Until it rejoins, %[1]s %[3]s", n.Name, o, effect),
+		Todo:     api.JoinAnew(r.Member, o.By, name)})
 }
 
 // barredBy returns the member whose recovery keeps the asked director from holding VIPs, or "".
@@ -113,15 +117,16 @@ func (s *Status) localConfigOn(except string) string {
 	return ""
 }
 
-// readyCommand returns the command that ends the override of a real server on a director.
-func (s *Status) readyCommand(director, server string) string {
-	command := "clusterctl rs ready " + shellescape.Quote(server)
+// readyCommand returns the command that ends the override of a real server on a director, as text too.
+func (s *Status) readyCommand(director, server string) ([]Remedy, string) {
+	command := []string{"clusterctl", "rs", "ready", server}
 	host, _, _ := net.SplitHostPort(server)
 	for _, n := range s.Nodes {
 		if n.Name == director && n.Local != nil && slices.ContainsFunc(n.Local.Servers,
 			func(o node.ServerOrder) bool { return o.Server == server || o.Server == host }) {
-			return command + " --local (on " + director + ")"
+			command = append(command, "--local")
+			return []Remedy{{On: director, Command: command}}, shellescape.QuoteCommand(command) + " (on " + director + ")"
 		}
 	}
-	return command
+	return []Remedy{{Command: command}}, shellescape.QuoteCommand(command)
 }

@@ -1,12 +1,15 @@
 package health
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/problem"
+	"quorate/internal/released"
 	"quorate/node"
 )
 
@@ -22,10 +25,11 @@ const (
 
 // Report is what asking one member for its status gave.
 type Report struct {
-	Member cluster.Member
-	Status *api.NodeStatus // nil: it did not answer
-	Err    string          // why not
-	Denied bool            // it answered that the asking member is none
+	Member  cluster.Member
+	Status  *api.NodeStatus // nil: it did not answer
+	Err     string          // why not
+	Failure problem.Failure // the same for programs; Merge derives it from Err if it is empty
+	Denied  bool            // it answered that the asking member is none
 	// GivenUp is what it said if that is because it has gone on without the asking member, see
 	// Recovery.
 	GivenUp string
@@ -44,10 +48,30 @@ type Report struct {
 	Met netip.Addr
 }
 
+// withFacts returns a copy of reports in which members of earlier releases have typed facts too.
+func withFacts(reports []Report) []Report {
+	reports = slices.Clone(reports)
+	for k := range reports {
+		r := &reports[k]
+		if r.Status == nil {
+			r.Failure = cmp.Or(r.Failure, released.Failure(r.Err))
+			continue
+		}
+		st := *r.Status
+		r.Status, st.Instances = &st, slices.Clone(st.Instances)
+		for i, in := range st.Instances {
+			st.Instances[i] = released.Instance(in)
+		}
+	}
+	return reports
+}
+
 // Sends says whether adverts from an address are this member's own: one with several interfaces has
 // others than that of the cluster.
 func (r Report) Sends(a netip.Addr) bool {
-	return a.IsValid() && (api.HostOf(r.Member) == a || slices.Contains(r.Sources, a))
+	a = a.WithZone("")
+	return a.IsValid() && (api.HostOf(r.Member).WithZone("") == a || slices.ContainsFunc(r.Sources,
+		func(source netip.Addr) bool { return source.WithZone("") == a }))
 }
 
 // owns says whether it is owner of any instance.

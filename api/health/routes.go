@@ -170,13 +170,16 @@ func (l RouteLine) setShares() {
 
 // checkRoute reports the problems of one VIP. unknown says that some director's routes are not known.
 func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
-	note := func(v Verdict, kind node.EventKind, text, todo string) {
-		s.Problems = append(s.Problems, Problem{Verdict: v, Subject: l.VIP.String(), Kind: kind,
-			Text: l.VIP.String() + ": " + text, Todo: todo})
-	}
-	todo := "clusterctl why " + shellescape.Quote(l.VIP.String())
+	why := "clusterctl why " + shellescape.Quote(l.VIP.String())
+	todo := why
 	if len(s.Routes) > downShown { // so that Grouped joins the lines
 		todo = "run clusterctl why with one of the VIPs"
+	}
+	note := func(v Verdict, kind node.EventKind, text, todo string) {
+		p := s.note(v, Code(kind), l.VIP.String(), l.VIP.String()+": "+text, todo)
+		if p.Kind = kind; todo == why {
+			p.fix("", "clusterctl", "why", p.Subject)
+		}
 	}
 	some := func(f func(DirectorRoute) bool) bool { return slices.ContainsFunc(l.Directors, f) }
 	switch {

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
+	"quorate/internal/problem"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/node/directors"
@@ -78,10 +80,11 @@ func (s *Status) checkActivePools(r Report, reports []Report) {
 	for _, own := range r.Status.Services {
 		sv := ServiceStatus{ServiceStatus: own, On: r.Member.Name}
 		if others := sv.alone(reports); own.At == node.Anywhere && others != "" {
-			s.note(Degraded, sv.Service, fmt.Sprintf("%s: %d of %d real servers down as seen from %s; %s",
+			s.note(Degraded, problem.PartialView, sv.Service, fmt.Sprintf("%s: %d of %d real servers down as seen from %s; %s",
 				sv.Service, sv.Total-sv.Up, sv.Total, sv.On, others),
 				fmt.Sprintf("to list the failed checks, run clusterctl services --down --node %s. To move "+
-					"traffic off that director, run clusterctl drain %[1]s", shellescape.Quote(sv.On)))
+					"traffic off that director, run clusterctl drain %[1]s", shellescape.Quote(sv.On))).
+				of(sv.On).fix("", "clusterctl", "drain", sv.On)
 			return
 		}
 	}
@@ -122,9 +125,10 @@ func (s *Status) judgeServices(reports []Report) {
 		list    []ServiceStatus
 		n       int
 		verdict Verdict
+		code    Code
 		what    string
-	}{{dead, s.Counts.Dead, Critical, "have all real servers down"},
-		{partly, s.Counts.Partly, Degraded, "have some real servers down"}} {
+	}{{dead, s.Counts.Dead, Critical, problem.NoServers, "have all real servers down"},
+		{partly, s.Counts.Partly, Degraded, problem.ServersDown, "have some real servers down"}} {
 		if !many || x.n == 0 {
 			continue
 		}
@@ -138,7 +142,7 @@ func (s *Status) judgeServices(reports []Report) {
 					x.list[0].On + " sees fewer real servers up"
 			}
 		}
-		s.note(x.verdict, s.Cluster, fmt.Sprintf("%d of %d services %s%s", x.n, s.Counts.All, x.what, some),
+		s.note(x.verdict, x.code, s.Cluster, fmt.Sprintf("%d of %d services %s%s", x.n, s.Counts.All, x.what, some),
 			"clusterctl services --down")
 	}
 }
@@ -154,8 +158,8 @@ const downShown = 3
 // judgeService tells of all real servers that get no clients in one line.
 func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	byOrder := sv.lostByOrder()
-	todo := "check the real servers; for the history: clusterctl why " +
-		shellescape.Quote(cmp.Or(sv.firstDown(), sv.Service))
+	remedies := []Remedy{{Command: []string{"clusterctl", "why", cmp.Or(sv.firstDown(), sv.Service)}}}
+	todo := "check the real servers; for the history: " + shellescape.QuoteCommand(remedies[0].Command)
 	var out []string
 	n := sv.Total - sv.Up
 	if byOrder {
@@ -171,13 +175,13 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 			out = append(out, rs.Server+" ("+why+")")
 		case byOrder && rs.Taken:
 			out = append(out, rs.Server+" ("+rs.Order+")")
-			todo = s.readyCommand(sv.On, rs.Server)
+			remedies, todo = s.readyCommand(sv.On, rs.Server)
 			continue
 		}
 		if rs.Order != "" {
-			s.note(Healthy, sv.Service, fmt.Sprintf("%s: %s has an override (%s)", sv.Service, rs.Server,
-				rs.Order),
-				"to return it to service: "+s.readyCommand(sv.On, rs.Server))
+			ready, text := s.readyCommand(sv.On, rs.Server)
+			s.note(Healthy, problem.ServerOverride, sv.Service, fmt.Sprintf("%s: %s has an override (%s)", sv.Service,
+				rs.Server, rs.Order), "to return it to service: "+text).as(rs.Server).Remedies = ready
 		}
 	}
 	if sv.Up == sv.Total && !sv.Lost {
@@ -190,6 +194,10 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	case sv.Lost: // those that are up may be taken out, or weigh too little
 		v, text = Critical, fmt.Sprintf("%s: service quorum %d lost with %s", sv.Service, sv.Quorum, sv.Share())
 	}
+	code := problem.ServersDown
+	if v == Critical {
+		code = problem.NoServers
+	}
 	others := sv.alone(reports)
 	if others != "" && !byOrder {
 		text += " as seen from " + sv.On
@@ -201,7 +209,7 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 		text += ": " + strings.Join(out, ", ")
 	}
 	if others != "" && !byOrder {
-		text += "; " + others
+		text, remedies = text+"; "+others, nil
 		todo = fmt.Sprintf("check the route from %s to the real servers: on %s, run ip route get %v. To "+
 			"fail over automatically in such cases, configure track_service", sv.On, sv.On,
 			sv.firstDown())
@@ -209,8 +217,9 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	if fault := s.ownFault(reports); fault != "" && sv.Up == 0 { // it sees no server because of that, and others most likely serve
 		v, text, todo = Degraded, fmt.Sprintf("%s: %s cannot reach the real servers (%s)", sv.Service, s.From,
 			fault), s.ownRemedy(reports)
+		remedies = nil
 	}
-	s.note(v, sv.Service, text, todo)
+	s.note(v, code, sv.Service, text, todo).Remedies = remedies
 }
 
 // OmitsFailures reports whether Servers lacks real servers that are down. A status lists only the
@@ -308,4 +317,33 @@ func ownerOf(owner map[netip.Addr]string, service string) string {
 		return owner[a.Addr()]
 	}
 	return ""
+}
+
+// mergeHomeless tells of services whose address no director has. One that does not answer may have
+// it.
+func (s *Status) mergeHomeless(reports []Report) {
+	lack := map[string]int{}
+	directors := 0
+	for _, r := range reports {
+		if r.Member.Witness {
+			continue
+		}
+		directors++
+		if r.Status == nil {
+			return
+		}
+		for _, c := range r.Status.Conditions {
+			if c.Kind == node.EventServiceAddress {
+				lack[c.Subject]++
+			}
+		}
+	}
+	for _, a := range slices.Sorted(maps.Keys(lack)) {
+		if lack[a] == directors {
+			s.note(Degraded, problem.Homeless, a, "no director holds the address "+a+", so clients cannot reach its "+
+				"virtual_server",
+				"add the address to a virtual_ipaddress block, or remove the virtual_server: "+
+					"clusterctl edit")
+		}
+	}
 }

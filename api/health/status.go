@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
@@ -24,18 +24,6 @@ const (
 	Degraded Verdict = "DEGRADED" // everything is served, but something needs attention
 	Critical Verdict = "CRITICAL" // an address or a service is not served as it should be
 )
-
-// Problem is one thing that is not as it should be and what to do about it.
-type Problem struct {
-	Verdict Verdict `json:"severity"` // HEALTHY for a mere remark
-	Subject string  `json:"subject"`  // a node, an instance, a service
-	Text    string  `json:"text"`
-	Todo    string  `json:"todo,omitempty"`
-	// the directors that say so of themselves; their names stand before what Text says
-	On []string `json:"on,omitempty"`
-	// Kind is the kind of the condition that those directors report, or the event that matches a BGP problem.
-	Kind node.EventKind `json:"-"`
-}
 
 // Status is the whole cluster as seen from one member: what GET /api/v1/status answers.
 type Status struct {
@@ -124,6 +112,10 @@ type VIPLine struct {
 	Next   []Candidate `json:"next"`
 	Reason string      `json:"reason,omitempty"` // of the owner's transition
 	Detail string      `json:"detail,omitempty"`
+	// Cause, Because and From are those of clusterctl why, if the journals have the last move.
+	Cause   Cause  `json:"cause,omitzero"`
+	Because string `json:"because,omitempty"`
+	From    string `json:"from,omitempty"`
 	// the order by which its owner has it
 	Moved *node.VIPOrder `json:"moved,omitempty"`
 	// the takeover timing of the next director in line, else of the owner
@@ -134,9 +126,11 @@ type VIPLine struct {
 
 // Candidate is a director that could own a VIP, in the order in which they would.
 type Candidate struct {
-	Node     string `json:"node"`
-	State    string `json:"state"`
-	Priority int    `json:"priority"`
+	Node  string `json:"node"`
+	State string `json:"state"`
+	// Unfit is the problem that would keep a BACKUP from serving the VIP.
+	Unfit    Code `json:"unfit,omitempty"`
+	Priority int  `json:"priority"`
 }
 
 // ServiceStatus is one virtual server in Status, as the director that owns its address sees it.
@@ -153,17 +147,13 @@ type ServiceCounts struct {
 	Dead   int `json:"dead"`   // none is up
 }
 
-// lateWarning is when the lateness of a worker becomes a problem: an advert that comes so late is
-// three intervals of a fast group.
-const lateWarning = time.Second
-
 // Merge makes one picture of what every member says, or fails to say. It is a pure function of its
 // arguments: self is the member that asked, whose view counts for what the others cannot know
 // better.
 func Merge(self string, reports []Report, now time.Time) *Status {
 	s := &Status{APIVersion: "v1", From: self, Time: now, Problems: []Problem{}, Nodes: []NodeLine{},
 		VIPs: []VIPLine{}, Services: []ServiceStatus{}}
-	reports = slices.Clone(reports)
+	reports = withFacts(reports)
 	slices.SortFunc(reports, func(a, b Report) int { return cmp.Compare(a.Member.Name, b.Member.Name) })
 	if i := slices.IndexFunc(reports, func(r Report) bool {
 		return r.Member.Name == self && r.Status != nil && r.Status.Removed != nil
@@ -187,6 +177,7 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 	s.mergeUnreached(reports)
 	s.mergeConditions(reports) // before what follows from them
 	s.mergeVIPs(reports)
+	s.markUnfit(reports)
 	s.mergeNeighbors(reports)
 	s.mergeRoutes(reports)
 	s.mergeOrders(reports)
@@ -194,18 +185,12 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 	s.mergeServices(reports)
 	s.mergeClocks(reports)
 	if s.Generation == 0 && !s.removed && s.Standalone == "" {
-		s.note(Healthy, s.Cluster, "no configuration has been pushed yet", "clusterctl push keepalived.conf")
+		s.note(Healthy, problem.Unconfigured, s.Cluster, "no configuration has been pushed yet", "clusterctl push keepalived.conf")
 	}
 	if s.Standalone == "" {
 		s.mergeTolerance(reports)
 	}
-	slices.SortStableFunc(s.Problems, func(a, b Problem) int {
-		return cmp.Compare(b.Verdict.rank(), a.Verdict.rank())
-	})
-	s.Verdict = Healthy
-	if len(s.Problems) > 0 {
-		s.Verdict = s.Problems[0].Verdict
-	}
+	s.rankProblems()
 	return s
 }
 
@@ -244,306 +229,6 @@ func (s *Status) chooseView(reports []Report) cluster.Status {
 		}
 	}
 	return view.Store
-}
-
-// IsTrial reports whether p says that the active generation is on trial. Nothing is wrong then, but
-// people have to see it. It goes by the words, since a Status may have come as JSON.
-func (s *Status) IsTrial(p Problem) bool { return strings.HasPrefix(p.Text, s.onTrial()) }
-
-func (s *Status) onTrial() string { return fmt.Sprintf("generation %d is provisional", s.Generation) }
-
-// mergeTrial tells that the active generation may go yet.
-func (s *Status) mergeTrial(ends time.Time) {
-	text := fmt.Sprintf("%s: it will be rolled back to generation %d", s.onTrial(), s.trial.Before.Number)
-	if s.trial.Confirm {
-		if !ends.IsZero() {
-			text += " at " + ends.UTC().Format("15:04:05 UTC")
-		}
-		s.note(Healthy, s.Cluster, text+" unless it is confirmed",
-			"to keep it: clusterctl confirm; to roll back now: clusterctl rollback")
-		return
-	}
-	s.note(Healthy, s.Cluster, text+" if the push fails", "")
-}
-
-func (v Verdict) rank() int { return slices.Index([]Verdict{Healthy, Degraded, Critical}, v) }
-
-func (s *Status) note(v Verdict, subject, text, todo string) {
-	s.Problems = append(s.Problems, Problem{Verdict: v, Subject: subject, Text: text, Todo: todo})
-}
-
-// mergeRemoval says what a removed member cannot learn from its own copy of the store. Who has a
-// quorum was not removed: it hears of its removal from the log.
-func (s *Status) mergeRemoval(reports []Report) (proven bool) {
-	var say []string
-	var denied []uint64
-	var members []cluster.Member
-	var self uint64
-	for _, r := range reports {
-		members = append(members, r.Member)
-		if r.Member.Name == s.From {
-			self = r.Member.ID
-			if r.Status != nil && r.Status.StoreError == "" && r.Status.Store.HasQuorum {
-				return false
-			}
-		}
-		if r.Denied && r.GivenUp == "" && !r.Member.Learner {
-			say, denied = append(say, r.Member.Name), append(denied, r.Member.ID)
-		}
-	}
-	switch {
-	case len(say) == 0:
-	case cluster.ProvesRemoval(members, self, denied):
-		s.note(Degraded, s.From, fmt.Sprintf("%s was removed from the cluster: its requests are rejected "+
-			"by %s",
-			s.From, strings.Join(say, ", ")),
-			"stop clusterd here; to reuse the host, empty its state directory and rejoin the cluster")
-		return true
-	default:
-		s.note(Degraded, s.From, fmt.Sprintf("%[2]s may have been removed from the cluster: its requests "+
-			"are rejected by %[1]s",
-			strings.Join(say, ", "), s.From),
-			fmt.Sprintf("to find out whether %s was really removed, run clusterctl status on another "+
-				"director. Do not empty the state directory until you are sure", s.From))
-	}
-	return false
-}
-
-func (s *Status) mergeQuorum(reports []Report) {
-	if s.Quorum || s.removed ||
-		slices.ContainsFunc(reports, func(r Report) bool { return r.GivenUp != "" }) { // which says more, see silence
-		return
-	}
-	var silent, strange, failed []string
-	for _, r := range reports {
-		switch {
-		case r.Denied: // it lives, and nothing is lost for good
-			strange = append(strange, r.Member.Name)
-		case r.Status == nil:
-			silent = append(silent, r.Member.Name)
-		case r.Status.StoreError != "":
-			failed = append(failed, r.Member.Name)
-		}
-	}
-	text := fmt.Sprintf("NO QUORUM: %s sees no leader", s.From)
-	goesOn := "VRRP and health checks keep working, but "
-	leased := slices.ContainsFunc(reports, Report.leased)
-	if leased {
-		goesOn = "health checks keep working, but "
-	}
-	todo := "wait for the election, which takes a few seconds"
-	switch {
-	case s.Etcd != "":
-		text, todo = fmt.Sprintf("NO QUORUM: cannot use etcd at %s: %s", s.Etcd,
-			cmp.Or(s.etcdError, "no answer yet")),
-			"for details: etcdctl endpoint health"
-	case len(strange) > 0 && len(silent) == 0:
-		text, todo = fmt.Sprintf("NO QUORUM: the other directors no longer accept this director (%s) as a "+
-			"member", s.From), ""
-	case len(silent) > 0:
-		names, do, are := strings.Join(silent, ", "), "do", "are"
-		if len(silent) == 1 {
-			do, are = "does", "is"
-		}
-		text = fmt.Sprintf("NO QUORUM: %s %s not answer", names, do)
-		todo = "start clusterd on " + names + " or repair the network between the members"
-		if len(strange) == 0 {
-			todo += fmt.Sprintf(". If %s %s permanently lost: clusterctl recover --help", names, are)
-		}
-		if s.shutOff(reports) {
-			todo = fmt.Sprintf("the other hosts are up, so check the firewall and MTU on %s with "+
-				"clusterctl doctor. If both are fine, %s", s.From, todo)
-		}
-		if s.alone(reports) { // it is the first suspect
-			todo = fmt.Sprintf("ping other hosts from %[1]s. If none replies, fix the network on %[1]s. "+
-				"If any host replies, %[2]s", s.From, todo)
-		}
-		if fault := s.ownFault(reports); fault != "" {
-			text += " (" + fault + ")"
-			// this director can do neither, and the others tell it nothing
-			todo, goesOn = s.ownRemedy(reports), ""
-		}
-	case len(failed) > 0:
-		todo = "fix the store on " + strings.Join(failed, ", ")
-	}
-	if leased {
-		s.unleased = &Problem{Text: strings.TrimPrefix(text, "NO QUORUM: "), Todo: todo}
-		if s.alone(reports) {
-			s.unleased.Text += fmt.Sprintf(". Pings fail too, so either %s is cut off or the other members "+
-				"are down", s.From)
-		}
-	}
-	s.note(Degraded, s.Cluster, text+"; "+goesOn+"changes need --local", todo)
-}
-
-func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
-	n := NodeLine{Name: r.Member.Name, Address: r.Member.Address, State: "ready", Role: "follower",
-		Sources: r.Sources}
-	switch {
-	case s.Standalone != "":
-		n.Role = "standalone"
-	case r.Member.Learner:
-		n.Role = "learner"
-	case r.Member.ID == own.Leader && s.Quorum:
-		n.Role = "leader"
-	}
-	if n.Witness = r.Member.Witness; n.Witness {
-		n.Role = strings.TrimPrefix(n.Role+", witness", "follower, ")
-	}
-	st := r.Status
-	if st == nil {
-		n.State, n.Role, n.Error = "unreachable", "-", r.Err
-		if s.Quorum || s.ownFault(reports) == "" && !(s.removed && r.Denied) { // else all is said
-			text, todo := s.Silence(r, reports)
-			v := Degraded
-			if r.Shut(reports) && r.Reached == "" && !s.alone(reports) {
-				v = Critical
-			}
-			s.note(v, n.Name, text, todo)
-		}
-		s.Nodes = append(s.Nodes, n)
-		return
-	}
-	s.mergeLocal(&n, r, reports)
-	n.Version, n.Saved, n.Workers = st.Version, st.Generation.Saved, st.Workers
-	n.Instances, n.Services, n.Heard, n.Repairs = st.Instances, st.Services, st.Heard, st.Repairs
-	// Not st.Missing: a director of an older release reports only the conditions.
-	n.Missing, n.CertExpires, n.CertError = api.MissingOf(st.Conditions), st.CertExpires, st.CertError
-	for _, in := range st.Instances {
-		switch in.State {
-		case "MASTER":
-			n.Masters++
-		case "FAULT":
-			n.Faults++
-		default:
-			n.Backups++
-		}
-	}
-	bad := func(text, todo string) {
-		n.State = "impaired"
-		if n.Error == "" {
-			n.Error = text
-		}
-		s.note(Degraded, n.Name, n.Name+": "+text, todo)
-	}
-	if st.StoreError != "" {
-		bad("the store is not open ("+st.StoreError+")", "on "+n.Name+`: fix the cause (see df and `+
-			`journalctl -u clusterd); clusterd retries automatically. If the store is damaged, see `+
-			`"Rejoin a director" in docs/incidents.md`)
-	}
-	s.judgeRefused(n.Name, st.Store.Refused)
-	if g := st.Generation; g.Error != "" {
-		todo := "fix the cause on " + n.Name + "; clusterd retries automatically"
-		if g.Committed < g.Saved {
-			todo = fmt.Sprintf("decide which configuration all directors should run, and apply it with "+
-				"clusterctl push. The configurations saved on %s are in its state "+
-				"directory, under generations/", n.Name)
-		}
-		bad("cannot apply the active generation: "+g.Error, todo)
-	}
-	n.Generation = st.Generation.Saved
-	for _, w := range st.Workers {
-		n.Generation = min(n.Generation, w.Applied)
-		text, todo := wrongWith(w, n.Name, st.Version, reports)
-		if s.Standalone != "" && w.Alive && w.Error != "" {
-			text = "the last reload failed, so the previous configuration still runs: " + w.Error
-			todo = "fix the file and reload clusterd"
-		}
-		if text != "" && text != n.Error {
-			bad(text, todo)
-		}
-	}
-	should := cluster.Active{Pointer: cluster.Pointer{Number: s.Generation},
-		Trial: s.trial}.Runs(n.Name).Number
-	if n.State == "ready" && n.Generation < should && !n.Witness {
-		bad(fmt.Sprintf("clusterd still runs generation %d, but generation %d is active in the "+
-			"cluster", n.Generation, should),
-			"this usually clears within seconds; otherwise, on "+n.Name+": journalctl -u clusterd")
-	}
-	s.Nodes = append(s.Nodes, n)
-}
-
-// versionThatRuns is another version than a director's whose worker runs what this one cannot.
-func versionThatRuns(w api.WorkerStatus, version string, reports []Report) string {
-	for _, r := range reports {
-		if r.Status != nil && r.Status.Version != version && slices.ContainsFunc(r.Status.Workers,
-			func(o api.WorkerStatus) bool { return o.Worker == w.Worker && o.Error == "" && o.Applied >= w.Failed }) {
-			return r.Status.Version
-		}
-	}
-	return ""
-}
-
-// judgeRefused tells of messages of other members that one does not take.
-func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
-	for _, x := range list {
-		switch {
-		case x.Late:
-			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s (%s). This is usually "+
-				"temporary, after a stall or a network outage", name, x.Member, x.Reason), x.Todo)
-		case x.Member != "":
-			// It is well itself, and any member can bring it to that.
-			s.note(Degraded, name, fmt.Sprintf("%s: rejecting messages from %s: %s", name, x.Member,
-				x.Reason), cmp.Or(x.Todo, api.Intruded(x.Member)))
-		case name == s.From: // all members say the same
-			s.note(Degraded, s.Cluster, x.Reason, cmp.Or(x.Todo,
-				"to find out which member wrote the invalid entry, run journalctl -u clusterd on the "+
-					"current leader and on the previous one"))
-		}
-	}
-}
-
-// wrongWith says what is wrong with a worker of a member, and what to do; empty: nothing is.
-func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (text, todo string) {
-	switch log := "on " + member + ": journalctl -u clusterd"; {
-	case !w.Alive && w.Seen.IsZero():
-		return fmt.Sprintf("the %s worker has not reported yet", w.Worker), log
-	case !w.Alive:
-		return fmt.Sprintf("the %s worker is hung: no report since %s", w.Worker,
-				w.Seen.UTC().Format("15:04:05 UTC")),
-			"the worker is normally restarted within 10 s. If it is not, run this on " + member + ": " +
-				"systemctl restart clusterd"
-	case w.Crashes():
-		return fmt.Sprintf("the %s worker keeps crashing: it was restarted repeatedly in the last %v", w.Worker,
-				api.StartsSpan),
-			log + " | grep -B20 'worker died'; if the worker was killed by signal 9, check for an OOM " +
-				"kill: journalctl -k | grep -i 'out of memory'"
-	case w.Worker == "vrrp" && w.Late > lateWarning:
-		return fmt.Sprintf("the %s worker stalled for %s or more in the last minute; such a stall can trigger "+
-				"a failover", w.Worker, w.Late.Truncate(time.Second)),
-			"on " + member + ": check for high load (top, iotop) or a paused virtual machine"
-	case w.Error != "":
-		todo := "fix the cause (clusterd retries automatically), or push another file"
-		if w.Failed > 1 {
-			todo += ", or roll back: clusterctl rollback"
-		}
-		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s runs quorate %s, but version %s accepts this configuration. Install %s on %s",
-				member, version, v, v, member)
-		}
-		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo
-	}
-	return "", ""
-}
-
-// mergeRemoved makes the whole status of a director that was removed: of the cluster it knows
-// nothing that counts.
-func (s *Status) mergeRemoved(r Report) {
-	st := r.Status
-	s.Removed, s.Cluster = true, st.Cluster.Name
-	text := fmt.Sprintf("%s was removed from cluster %s (it was notified at %s) and has released its "+
-		"VIPs and services", s.From, s.Cluster, api.Day(st.Removed.Time))
-	for _, in := range st.Instances {
-		if in.State == "MASTER" {
-			text = fmt.Sprintf("%s was removed from cluster %s but still holds %s", s.From, s.Cluster,
-				strings.Join(in.VIPs, ", "))
-		}
-	}
-	s.Nodes = append(s.Nodes, NodeLine{Name: s.From, Address: r.Member.Address, State: "removed", Role: "-",
-		Version: st.Version, Instances: st.Instances,
-		Services: st.Services, Workers: st.Workers, Heard: st.Heard})
-	s.note(Degraded, s.From, text, api.RemovedTodo(r.Member))
-	s.Verdict = Degraded
 }
 
 // Names are those of all members.

@@ -71,7 +71,7 @@ func (p *Page) addresses(in Input, all names) {
 		for _, o := range a.Owners {
 			owners = append(owners, o.Name)
 		}
-		a.Lane = lane(in.Events, a.Instance, owners, s.Time, all)
+		a.Lane = lane(in.Events, a.Instance, owners, s.Time.Add(-p.Zoom), s.Time, all)
 		a.tell(in.Events, s.Time)
 	}
 }
@@ -105,8 +105,8 @@ func newAddress(v health.VIPLine, all names) Address {
 	}
 	for _, c := range v.Next {
 		name := c.Node
-		if c.State != "BACKUP" {
-			name += " (" + strings.ToLower(c.State) + ")"
+		if c.State != "BACKUP" || c.Unfit != "" {
+			name += " (" + cmp.Or(string(c.Unfit), strings.ToLower(c.State)) + ")"
 		}
 		a.Next = append(a.Next, name)
 	}

@@ -31,9 +31,8 @@ type reign struct {
 	open     bool          // it has not said that it ended
 }
 
-// lane is the last Hour of an instance. owners are those who have it now.
-func lane(ev *api.Events, instance string, owners []string, now time.Time, all names) []Span {
-	begin := now.Add(-Hour)
+// lane is the history of an instance from begin on. owners are those who have it now.
+func lane(ev *api.Events, instance string, owners []string, begin, now time.Time, all names) []Span {
 	var reigns []reign
 	if ev != nil {
 		reigns = reignsOf(ev, instance, begin)
@@ -128,14 +127,7 @@ func listening(ev *api.Events, took node.Entry, begin time.Time) time.Time {
 
 // before is who had the addresses before the first takeover that the journals remember.
 func before(ev *api.Events, took node.Entry) string {
-	some := *ev
-	some.Entries = nil
-	for _, e := range ev.Entries {
-		if !e.Time.After(took.Time.Add(handover)) {
-			some.Entries = append(some.Entries, e)
-		}
-	}
-	s, err := why.Explain(&some, took.Instance, 0)
+	s, err := why.Takeover(ev, took)
 	if err != nil {
 		return ""
 	}

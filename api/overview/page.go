@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ type Input struct {
 	Sync        *api.Sync
 	Generations []api.GenerationInfo // the newest first
 	Match       string               // only addresses and services that contain this
+	Zoom        time.Duration        // how far back the lanes reach; 0 means Hour
 }
 
 // Hour is how far back the lanes of addresses reach.
@@ -47,6 +49,7 @@ type Page struct {
 	Ready      int
 	Removed    bool
 	Match      string
+	Zoom       time.Duration // see Input; never 0
 
 	Todos         []Todo
 	Remarks       []Todo // nothing is wrong
@@ -111,9 +114,13 @@ func New(in Input) *Page {
 	s := in.Status
 	all := names(s.Nodes)
 	p := &Page{Cluster: s.Cluster, Verdict: s.Verdict, From: s.From, Time: s.Time, Quorum: s.Quorum,
-		Leader: s.Leader, Removed: s.Removed, Match: in.Match, Standalone: s.Standalone != ""}
+		Leader: s.Leader, Removed: s.Removed, Match: in.Match, Zoom: cmp.Or(in.Zoom, Hour), Standalone: s.Standalone != ""}
 	for _, x := range health.Grouped(s.Problems) {
 		t := newTodo(x)
+		if n := len(p.Todos); x.ExplainedBy != "" && n > 0 {
+			p.Todos[n-1].Consequences = append(p.Todos[n-1].Consequences, x.Text)
+			continue
+		}
 		p.Trial = p.Trial || s.IsTrial(x)
 		if x.Verdict == health.Healthy && !s.IsTrial(x) {
 			p.Remarks = append(p.Remarks, t)

@@ -6,6 +6,7 @@ import (
 
 	"quorate/api"
 	"quorate/api/health"
+	"quorate/internal/problem"
 	"quorate/node/announce"
 )
 
@@ -74,7 +75,7 @@ func newRoute(l health.RouteLine, all names) Route {
 func unrouted(s *health.Status) (n int) {
 	for _, l := range s.Routes {
 		if !l.Routed() && slices.ContainsFunc(s.Problems,
-			func(p health.Problem) bool { return p.Verdict == health.Critical && p.Subject == l.VIP.String() }) {
+			func(p health.Problem) bool { return p.Code == problem.NoRoute && p.Subject == l.VIP.String() }) {
 			n++
 		}
 	}

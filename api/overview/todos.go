@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"regexp"
 	"strings"
 
 	"quorate/api/health"
@@ -10,7 +9,8 @@ import (
 // Todo is a thing that is not as it should be, and what to do about it.
 type Todo struct {
 	health.Problem
-	Command *Command // what a screen can do itself; nil: it can only show Problem.Todo
+	Consequences []string // the texts of the problems that it explains
+	Command      *Command // what a screen can do itself; nil: it can only show Problem.Todo
 }
 
 // Command is what a button does.
@@ -23,22 +23,24 @@ type Command struct {
 // Changes says whether it does more than to look.
 func (c Command) Changes() bool { return c.Verb != "why" }
 
-// offered finds a command in what a Problem says is to do. Names that need quotes are left to
-// people.
-var offered = regexp.MustCompile(`clusterctl (confirm|rollback|undrain|rs ready|failover --undo|why)(?: ([\w.:%/\[\]-]+))?(?:;|$)`)
+// buttons are the labels of the remedies that a screen can carry out, by their verbs.
+var buttons = map[string]string{"confirm": "Confirm", "rollback": "Roll back", "undrain": "Undrain",
+	"rs ready": "Return to service", "failover --undo": "Clear override", "why": "Explain"}
 
+// newTodo offers the first remedy as a button, if any director can run it.
 func newTodo(p health.Problem) Todo {
-	t := Todo{Problem: p}
-	if strings.HasPrefix(p.Todo, "on ") || strings.Contains(p.Todo, " says: ") { // for another host, or its word only
-		return t
+	if len(p.Remedies) == 0 || p.Remedies[0].On != "" || len(p.Remedies[0].Command) < 2 {
+		return Todo{Problem: p}
 	}
-	m := offered.FindStringSubmatch(p.Todo)
-	if m == nil || (m[2] == "") != (m[1] == "confirm" || m[1] == "rollback") {
-		return t
+	words, arg := p.Remedies[0].Command[1:], ""
+	if n := len(words) - 1; n > 0 {
+		words, arg = words[:n], words[n]
 	}
-	t.Command = &Command{Verb: m[1], Arg: m[2], Label: map[string]string{"confirm": "Confirm",
-		"rollback": "Roll back",
-		"undrain":  "Undrain " + m[2], "rs ready": "Return to service", "failover --undo": "Clear override",
-		"why": "Explain"}[m[1]]}
-	return t
+	c := &Command{Verb: strings.Join(words, " "), Arg: arg}
+	if c.Label = buttons[c.Verb]; c.Label == "" {
+		return Todo{Problem: p}
+	} else if c.Verb == "undrain" {
+		c.Label += " " + arg
+	}
+	return Todo{Problem: p, Command: c}
 }

@@ -5,6 +5,6 @@
 //	fmt.Println(story.Because)
 //
 // The journals of all directors are all that it goes by. They see one move at slightly different
-// times, and some may be missing: owners.go finds who had the address and who has it now, why.go
-// what that came of, ruledout.go what it did not come of.
+// times, and some may be missing: owners.go finds who had the address and who has it now, root.go
+// and silence.go the event behind that, cause.go its typed cause, and ruledout.go what can be excluded.
 package why

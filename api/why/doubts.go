@@ -60,23 +60,6 @@ func (p *past) stillMaster(name string, since time.Time) (master, running bool) 
 	return master, master && running
 }
 
-// stallAt returns the stall of a director that was in progress at a given time, or nil. A stall is logged
-// when it ends, with its length in the detail.
-func (p *past) stallAt(name string, at time.Time) *node.Entry {
-	for k, e := range p.Entries {
-		if e.Node != name || e.Event != node.EventVRRPLapse {
-			continue
-		}
-		_, text, _ := strings.Cut(e.Detail, "at least ")
-		text, _, _ = strings.Cut(text, ";")
-		length, _ := time.ParseDuration(text)
-		if ago := e.Time.Sub(at); ago > -time.Second && ago < length+time.Second {
-			return &p.Entries[k]
-		}
-	}
-	return nil
-}
-
 // addLaterEvents adds what shows that the transition may not be the whole story: a previous owner that
 // is still MASTER, or a later stall during which a director without a journal may have taken over.
 func (p *past) addLaterEvents(s *Story) {

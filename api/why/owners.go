@@ -3,7 +3,6 @@ package why
 import (
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"quorate/api"
@@ -35,10 +34,8 @@ type reign struct {
 // heardOwner is the other owner that a change of state was about: the one before a takeover, or the
 // one that a director gave way to.
 func heardOwner(e node.Entry) string {
-	for _, w := range strings.FieldsFunc(e.Detail, func(r rune) bool { return r == ' ' || r == ',' }) {
-		if a, err := netip.ParseAddr(w); err == nil {
-			return a.WithZone("").String()
-		}
+	if e.Facts.Peer.IsValid() {
+		return e.Facts.Peer.WithZone("").String()
 	}
 	return ""
 }
@@ -92,9 +89,6 @@ func (p *past) movesUntil(end time.Time) (n int) {
 	return n
 }
 
-// overrideTrigger is the node.Entry.Trigger of an operator's drain or failover, and of its end.
-const overrideTrigger = "administrative override"
-
 // requested reports whether an operator caused a change of owner. Only some of those transitions have the
 // reason "order". After an undrain, for example, the priority changes and an ordinary preemption follows.
 func (p *past) requested(from, to reign) bool {
@@ -102,7 +96,7 @@ func (p *past) requested(from, to reign) bool {
 	for _, e := range p.Entries {
 		if e.Event == node.EventVRRPPriority && (e.Node == from.who || e.Node == to.who) &&
 			e.Time.After(from.at) && !e.Time.After(to.at) {
-			override = e.Trigger == overrideTrigger
+			override = e.Facts.Override != ""
 		}
 	}
 	for _, e := range p.states {
@@ -256,7 +250,7 @@ func withoutPassing(states, all []node.Entry) (kept, passing []node.Entry) {
 			return o.Node != e.Node && o.To == "MASTER" && o.Time.Sub(states[end].Time).Abs() < passingSpan
 		})
 		overridden := slices.ContainsFunc(all, func(o node.Entry) bool {
-			return o.Trigger == overrideTrigger && o.Event == node.EventVRRPPriority &&
+			return o.Facts.Override != "" && o.Event == node.EventVRRPPriority &&
 				o.Instance == e.Instance && o.Time.After(e.Time) && !o.Time.After(states[end].Time)
 		})
 		if (earlier && next || crossed(states, k, end)) && !overridden {

@@ -2,7 +2,6 @@ package why
 
 import (
 	"slices"
-	"strings"
 
 	"quorate/api"
 	"quorate/node"
@@ -23,7 +22,7 @@ func renamed(ev *api.Events, name string) (*api.Events, string) {
 		if later, ok := now[e.Instance]; ok && (e.Event.Subject() == "vrrp" || is(*e)) {
 			e.Instance = later
 		}
-		if was, ok := ev.Entries[k].Renamed(); ok && was != e.Instance {
+		if was := e.Facts.Name; is(*e) && was != e.Instance {
 			now[was] = e.Instance
 		}
 	}
@@ -39,7 +38,7 @@ func renamed(ev *api.Events, name string) (*api.Events, string) {
 func calledAt(es []node.Entry, t node.Entry) string {
 	for _, e := range es {
 		if e.Event == node.EventConfigRenamed && e.Instance == t.Instance && e.Time.After(t.Time) {
-			if was, _, _ := strings.Cut(e.Detail, " -> "); was != t.Instance { // else it is called so again
+			if was := e.Facts.Name; was != t.Instance { // else it is called so again
 				return was
 			}
 			return ""

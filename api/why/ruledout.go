@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"quorate/api"
@@ -30,7 +29,7 @@ var suspects = []struct {
 	}},
 	{stall, func(e node.Entry) bool {
 		return e.Reason == "stall" || e.Event == node.EventWorkerDied || e.Event == node.EventVRRPLapse ||
-			strings.Contains(e.Detail, "stalled") || strings.Contains(e.Detail, "stood still") // older versions
+			e.Reason == "master-down" && e.Facts.Lasted > 0
 	}},
 	{lostAdverts, func(e node.Entry) bool {
 		return e.To == "MASTER" && e.Reason == "master-down" || e.Reason == "mute" ||

@@ -1,7 +1,6 @@
 package why
 
 import (
-	"strings"
 	"time"
 
 	"quorate/api"
@@ -24,7 +23,6 @@ func lastLoss(es []node.Entry, name string) *node.Entry {
 // whyService explains such a loss by what else happened to the service.
 func whyService(es []node.Entry, t *node.Entry, before time.Duration) *Story {
 	s := &Story{Transition: *t, Root: t, Before: []node.Entry{}, Same: []node.Entry{}}
-	server, _, _ := strings.Cut(t.Detail, ": ")
 	for k, e := range es {
 		same := e.Node == t.Node && e.Cause == t.Cause && e.Cause != 0 && e.Time.Sub(t.Time).Abs() < api.MoveSpan
 		switch {
@@ -40,8 +38,7 @@ func whyService(es []node.Entry, t *node.Entry, before time.Duration) *Story {
 			}
 		case s.Ended == nil && e.Node == t.Node &&
 			(t.Event == node.EventQuorumLost && e.Event == node.EventQuorumGained ||
-				t.Event == node.EventCheckDown && e.Event == node.EventCheckUp && strings.HasPrefix(e.Detail,
-					server+": ")):
+				t.Event == node.EventCheckDown && e.Event == node.EventCheckUp && e.Facts.Name == t.Facts.Name):
 			s.Ended = &es[k]
 		}
 	}

@@ -25,7 +25,7 @@ func misc(ctx context.Context, h Host, c *config.Check) checker.Result {
 	switch {
 	case errors.As(err, &missing): // keepalived 2.2.7, measured: the server stays in service without the check
 		r := good("cannot be started: " + err.Error())
-		r.Skipped = true
+		r.Skipped, r.Refusal = true, missing.Policy
 		return r
 	case err != nil:
 		return failed("%s: %v", name, err)

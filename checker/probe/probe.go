@@ -28,7 +28,10 @@ type Host struct {
 }
 
 // NotStarted is why a program cannot be started on this host.
-type NotStarted struct{ Why string }
+type NotStarted struct {
+	Why    string
+	Policy checker.Refusal
+}
 
 func (e NotStarted) Error() string { return e.Why }
 

@@ -19,7 +19,7 @@ func (r *Replica) install(snap *raftpb.Snapshot, content Content) error {
 	r.conf = snap.GetMetadata().GetConfState()
 	r.state = m
 	r.setRoster(roster)
-	r.push(Applied{})
+	r.push(Applied{Snapshot: true})
 	// Whether it contains what was proposed here cannot be seen in it.
 	r.failOlder(math.MaxUint64, "this member fell behind the cluster and missed the result")
 	r.report(LevelInfo, "installed a snapshot from the leader", "index", r.applied, "rev", m.Rev())

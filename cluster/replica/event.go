@@ -143,7 +143,9 @@ type Answer struct {
 }
 
 // Applied says that the revision of State has grown.
-type Applied struct{}
+type Applied struct {
+	Snapshot bool // the leader's snapshot has replaced the state
+}
 
 // Peers says that the member list has changed; Gone are ids that were in it and are no longer,
 // Rekeyed those who have another key.

@@ -41,7 +41,7 @@ func parseFile(path string) (*rules, error) {
 		err = Trusted(path)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s%s%w", path, node.PolicyBroken, err)
+		return nil, unusable{path, err}
 	}
 	r := &rules{faults: map[string]node.Condition{}}
 	n := 0

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"quorate/checker"
 	"quorate/internal/nowait"
 	"quorate/node"
 )
@@ -82,7 +83,7 @@ func (p *Policy) parsed() (*rules, error) {
 func (p *Policy) Faults() map[string]node.Condition {
 	r, err := p.parsed()
 	if err != nil {
-		return map[string]node.Condition{p.path: {Text: err.Error(), Todo: node.PolicyLine(err.Error())}}
+		return map[string]node.Condition{p.path: {Text: err.Error(), Todo: checker.RefusalOf(err).Remedy()}}
 	}
 	if r == nil {
 		return nil
@@ -110,7 +111,20 @@ func (e *Forbidden) Error() string {
 	return fmt.Sprintf("%s does not allow a pushed configuration to %s", e.By, e.What)
 }
 
-// WithRemedy appends to a Forbidden error the line that would allow the action, for node.PolicyLine.
+// Refusal is for checker.RefusalOf.
+func (e *Forbidden) Refusal() checker.Refusal { return checker.Refusal{Line: e.Line} }
+
+// unusable is the error for a policy file that cannot be read or trusted.
+type unusable struct {
+	path string
+	err  error
+}
+
+func (e unusable) Error() string            { return e.path + node.PolicyBroken + e.err.Error() }
+func (e unusable) Unwrap() error            { return e.err }
+func (e unusable) Refusal() checker.Refusal { return checker.Refusal{Broken: e.path} }
+
+// WithRemedy appends to a Forbidden error the line that would allow the action.
 func WithRemedy(err error) error {
 	if f := (*Forbidden)(nil); errors.As(err, &f) && f.Line != "" {
 		return fmt.Errorf("%w%s%s", err, node.PolicyLacks, f.Line)

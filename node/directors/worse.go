@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"quorate/internal/problem"
+	"quorate/internal/released"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/vrrp"
@@ -23,8 +25,10 @@ type Health struct {
 	Conditions []node.Condition
 	Heard      []node.HeardRouter
 	Trackers   []node.TrackerStatus
-	Wrong      []string // with its workers
-	BGP        *announce.Status
+	Wrong      []string // further problems, by text. Deprecated: Use Problems.
+	// Problems are those of status that no other field shows, with their texts.
+	Problems map[problem.Key]string
+	BGP      *announce.Status
 }
 
 // Pending is how many changed health checks and scripts have no result yet. A route that is still starting
@@ -47,7 +51,7 @@ func (h Health) Pending() int {
 func (h Health) failing() (out []string) {
 	for _, t := range h.Trackers {
 		costs := slices.ContainsFunc(h.Instances, func(in node.InstanceStatus) bool {
-			return strings.Contains(", "+in.Lowered, ", "+t.Name+" ")
+			return in.State != "FAULT" && slices.Contains(released.Instance(in).Failing, t.Name)
 		})
 		if costs && (t.Kind == "process" || t.Kind == "script" && t.Exit != 0) { // 0: init_fail waits for a success
 			out = append(out, t.Kind+" "+t.Name)
@@ -217,12 +221,19 @@ func (h Health) worse(now Health, n int64) (out []string) {
 		out = append(out, fmt.Sprintf("%d changed health checks are failing", more))
 	}
 	for _, c := range now.Conditions {
-		// Probes only report: a rollback could move a VIP.
-		if c.Critical && c.Kind != node.EventPathProbe && !slices.ContainsFunc(h.Conditions,
+		if c.Critical && problem.Lookup(problem.Code(c.Kind)).RollsBack() && !slices.ContainsFunc(h.Conditions,
 			func(o node.Condition) bool { return o.Kind == c.Kind && o.Subject == c.Subject }) {
 			out = append(out, strings.TrimPrefix(c.Subject+": "+c.Text, ": "))
 		}
 	}
+	var added []string
+	for key, text := range now.Problems {
+		if _, had := h.Problems[key]; !had && problem.Lookup(key.Code).RollsBack() {
+			added = append(added, text)
+		}
+	}
+	slices.Sort(added)
+	out = append(out, added...)
 	for _, text := range now.Wrong {
 		if !slices.Contains(h.Wrong, text) {
 			out = append(out, text)

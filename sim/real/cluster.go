@@ -13,8 +13,10 @@ import (
 	"strings"
 	"time"
 
+	"quorate/api"
 	"quorate/config"
 	"quorate/internal/lab"
+	"quorate/internal/problem"
 	"quorate/internal/sibling"
 	"quorate/sim"
 	"quorate/sim/scenario"
@@ -200,6 +202,16 @@ func (p *push) Write(b []byte) (int, error) {
 	}
 }
 
+// mayHaveCommitted reports whether the error that push -o jsonl printed leaves the outcome open.
+func mayHaveCommitted(stderr string) bool {
+	for line := range strings.Lines(stderr) {
+		if e := new(api.Error); json.Unmarshal([]byte(line), e) == nil && e.Failure() == problem.Uncertain {
+			return true
+		}
+	}
+	return false
+}
+
 // operate tries directors until one has an answer, and returns what became of the push.
 func (p *push) operate() (said string) {
 	s := p.s
@@ -217,14 +229,15 @@ func (p *push) operate() (said string) {
 				continue
 			}
 			p.unfinished = nil
-			code, err := h.asMember().CtlTo(s.ctx, p, io.Discard, "push", p.file, "-m", p.id, "--id", p.id, "--timeout",
+			var stderr bytes.Buffer
+			code, err := h.asMember().CtlTo(s.ctx, p, &stderr, "push", p.file, "-m", p.id, "--id", p.id, "--timeout",
 				pushWait.String(), "-o", "jsonl")
 			switch {
 			case err == nil:
 				return "done"
 			case code == exitUsage, code == exitInvalid, code == exitConflict:
 				return "refused: " + err.Error()
-			case code == exitNoQuorum && i >= most && !strings.Contains(err.Error(), "not confirmed"):
+			case code == exitNoQuorum && i >= most && !mayHaveCommitted(stderr.String()):
 				return "refused: " + err.Error()
 			}
 			said = err.Error()

@@ -144,8 +144,8 @@ func (o *operator) add(f File, node string) error {
 		config.PrintOptions{ShowSecrets: true})
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	for _, d := range found {
-		if parts := strings.Split(d.Message, `"`); d.Code == "unknown-script" && len(parts) > 1 {
-			m.gone = append(m.gone, parts[1])
+		if d.Code == "unknown-script" && d.Name != "" {
+			m.gone = append(m.gone, d.Name)
 		}
 	}
 	for {

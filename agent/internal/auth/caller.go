@@ -18,6 +18,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/problem"
 )
 
 // Authenticator identifies the callers of the API.
@@ -155,7 +156,7 @@ func (a *Authenticator) Recheck(r *http.Request, roleOf func(*http.Request) api.
 // Deny returns the error for a caller whose role is insufficient, and records unknown callers.
 func (a *Authenticator) Deny(r *http.Request, role, needs api.Role) *api.Error {
 	e := api.Errorf(api.CodeDenied, "%s",
-		api.NotMember).WithHint("run clusterctl on a director, or ask a cluster admin to create a key for " +
+		api.NotMember).Because(problem.NotMember).WithHint("run clusterctl on a director, or ask a cluster admin to create a key for " +
 		"you with clusterctl user add")
 	k := httpreq.Key(r)
 	u, user := a.userOf(k)
@@ -176,6 +177,7 @@ func (a *Authenticator) Deny(r *http.Request, role, needs api.Role) *api.Error {
 	_, former := a.Self.Trust.FormerHolder(k)
 	if said := a.Store.LostMessage(k); said != "" {
 		e.Message += "; " + said
+		e.Dropped, e.JoinAs = a.Store.Dropped(k)
 	} else if k != (cluster.Key{}) && !former { // a removed member is recorded when it connects
 		a.Gate.Reject(inbound.StrangeRequest, "",
 			"access denied: "+r.Method+" "+api.OneLine(r.URL.Path, 100), r.RemoteAddr)

@@ -11,6 +11,7 @@ import (
 	"quorate/agent/fleet"
 	"quorate/agent/internal/workers"
 	"quorate/api"
+	"quorate/api/health"
 	"quorate/node/doctor"
 	"quorate/node/host/examine"
 	"quorate/node/host/supervisor"
@@ -29,11 +30,16 @@ func (s *Service) HandleLocalDoctor(r *http.Request) (any, error) {
 // examine gets a report from the checker worker, which runs as root, and adds the conditions of the
 // status.
 func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
-	if !s.Workers.Has(workers.Checker) && s.Fleet.Own().Standalone == "" { // clusterctl examines a standalone host
+	status := make(chan *health.Status, 1)
+	go func() { status <- s.Fleet.Status(ctx) }()
+	witness := s.Fleet.Own().Store.Self.Witness && !s.Workers.Has(workers.Checker)
+	if !witness && !s.Workers.Has(workers.Checker) && s.Fleet.Own().Standalone == "" { // clusterctl examines a standalone host
 		cfg, _ := s.Self.RunningConfig() // without one, there is no bgp block to report
 		r.AddNoChecker(cfg)
 	}
-	if len(r.Findings) > 0 {
+	if witness {
+		r = examine.Witness(ctx, s.Self.Gens)
+	} else if len(r.Findings) > 0 {
 		r.Unseen = []string{"the host's settings (these checks need the checker worker, which is not running)"}
 	} else if err := s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Examine: true}, &r); err != nil {
 		return r, err
@@ -46,12 +52,16 @@ func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
 	if own.Local != nil && own.Local.Config != nil {
 		r.For = "its local configuration"
 	}
+	if witness {
+		r.For = "a witness"
+	}
 	r.For = cmp.Or(own.Standalone, r.For)
 	if own.BGP != nil {
 		r.AddSessions(own.BGP.Sessions)
 		own.Conditions = slices.DeleteFunc(slices.Clone(own.Conditions), own.SessionDown)
 	}
 	api.AddConditions(&r, own.Conditions)
+	(<-status).AddFindings(&r)
 	return r, nil
 }
 

@@ -135,7 +135,7 @@ func (s *Self) SetCondition(c node.Condition, what string) {
 		s.conditions = slices.Delete(s.conditions, at, at+1)
 	}
 	if c.Text != "" {
-		if c.Text == was.Text {
+		if was.Kind == c.Kind {
 			c.Since = was.Since
 		}
 		s.conditions = append(s.conditions, c)

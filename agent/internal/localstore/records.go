@@ -72,7 +72,7 @@ func RevokeTokens(ctx context.Context, st cluster.Store, more ...cluster.Op) err
 func nameRemovedRouters(conditions []node.Condition, members []cluster.Member, st cluster.Store) {
 	for i := range conditions {
 		c := &conditions[i]
-		otherwise, foreign := strings.CutPrefix(c.Todo, node.IfRemovedDirector)
+		otherwise, foreign := strings.TrimPrefix(c.Todo, node.IfRemovedDirector), c.Case == node.CaseForeign
 		addr, err := netip.ParseAddr(c.Peer)
 		if !foreign || err != nil || slices.ContainsFunc(members, hasHost(addr)) {
 			continue

@@ -13,6 +13,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/node"
+	"quorate/vrrp"
 )
 
 // recovery is a request to Run.
@@ -131,13 +132,21 @@ func hasHost(a netip.Addr) func(cluster.Member) bool {
 // LostMessage returns the explanation for a dropped member that connects with k, or "" for other
 // keys.
 func (mgr *Manager) LostMessage(k cluster.Key) string {
+	if said, name := mgr.Dropped(k); said != "" {
+		return said + fleet.JoinsAs + name
+	}
+	return ""
+}
+
+// Dropped returns the two parts of LostMessage: what happened, and the name that is free for that member.
+func (mgr *Manager) Dropped(k cluster.Key) (said, joinAs string) {
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
 	r := LastRecovery(mgr.store)
 	if m, ok := r.LostMember(k); ok {
-		return r.Says(m) + fleet.JoinsAs + r.NameFor(m, mgr.self.HasMember)
+		return r.Says(m), r.NameFor(m, mgr.self.HasMember)
 	}
-	return ""
+	return "", ""
 }
 
 func (mgr *Manager) rejoinHint(r *api.Recovery, m cluster.Member) string {
@@ -152,8 +161,8 @@ func (mgr *Manager) lostConditions(r *api.Recovery, now time.Time) (list []node.
 	}
 	for _, m := range r.Lost {
 		if now.Sub(mgr.lostSeen[m.Key]) < lostAliveFor && !slices.ContainsFunc(mgr.self.Members(), hasHost(api.HostOf(m))) {
-			list = append(list, node.Condition{Kind: node.EventClusterGivenUp, Text: "a former member is " +
-				"still running clusterd: " + r.Says(m),
+			list = append(list, node.Condition{Kind: node.EventClusterGivenUp, Case: vrrp.Case(m.Name),
+				Text: "a former member is still running clusterd: " + r.Says(m),
 				Todo: mgr.rejoinHint(r, m)})
 		}
 	}

@@ -24,12 +24,12 @@ const (
 func (m *Monitor) WatchStops(ctx context.Context) {
 	path, boot, parent := filepath.Join(m.Self.Dir, runningName), supervisor.BootID(), os.Getppid()
 	if was, err := os.ReadFile(path); err == nil && supervisor.Inherits() == supervisor.InheritNothing {
-		cause := "it was killed or crashed"
-		if string(was) != boot {
-			cause = "the host crashed or lost power"
+		cause, facts := "it was killed or crashed", node.Facts{}
+		if facts.Case = node.CaseKilled; string(was) != boot {
+			cause, facts.Case = "the host crashed or lost power", node.CaseReboot
 		}
 		m.Self.Journal.Add(node.Entry{Time: m.Self.Now(), Node: m.Self.Name(), Event: node.EventHostUncleanStop,
-			Detail: "clusterd restarted after " + cause, Warn: true})
+			Detail: "clusterd restarted after " + cause, Facts: facts, Warn: true})
 	}
 	_ = identity.ReplaceFile(path, []byte(boot)) // WatchDisk reports a disk that cannot be written
 	for _, e := range m.Self.Journal.List(m.Self.Now().Add(-uncleanShownFor)) {

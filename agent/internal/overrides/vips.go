@@ -59,6 +59,14 @@ func (s *Service) HandleMove(r *http.Request, req api.MoveRequest) (any, error) 
 	}
 	late := s.ConnSync.AwaitHandover(r.Context(), planned.Moves)
 	answer, err := move(req)
+	if err == nil && req.Undo {
+		e := node.Entry{Time: s.Self.Now(), Node: s.Self.Name(), Event: node.EventVRRPOverrideEnded, Instance: req.Instance,
+			Detail: o.By + " ran " + req.String(), Facts: node.Facts{Override: node.OverrideDrain, By: o.By, Name: req.Node}}
+		if req.Instance != "" {
+			e.Facts.Override = node.OverrideFailover
+		}
+		s.Self.Journal.Add(e)
+	}
 	answer.Late, answer.SourceNAT = late, planned.SourceNAT
 	return answer, err
 }

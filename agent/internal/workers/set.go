@@ -157,6 +157,11 @@ func (s *Set) Observe(name string, m supervisor.Message) Update {
 		e := *m.Entry
 		e.Node = cmp.Or(e.Node, s.self.Name())
 		s.countRepair(e)
+		if e.Event == node.EventConfigApplied && !e.First && e.Generation > 0 {
+			if g, err := s.self.Gens.Head(e.Generation); err == nil {
+				e.Facts.Restores = g.Again
+			}
+		}
 		s.self.Journal.Add(e)
 	case m.Kind == supervisor.KindApplied && m.Error != "" && m.Error != oldErr:
 		s.self.Log.Error("worker cannot run a generation", "worker", name, "generation", m.Generation,

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"quorate/config/internal/lex"
@@ -33,6 +32,10 @@ type Diagnostic struct {
 	Nodes []string `json:"nodes,omitempty"`
 	// More counts the further lines with the same diagnostic. Errors are always listed individually.
 	More int `json:"more,omitempty"`
+	// Unlisted is set for a summary: the number of findings that it stands for.
+	Unlisted int `json:"unlisted,omitempty"`
+	// Name is what an "unknown-script" finding is about.
+	Name string `json:"-"`
 }
 
 // String returns the word that operators see: "error", "warning" or "info".
@@ -104,25 +107,12 @@ func (ds Diagnostics) Oversized() (out Diagnostics) {
 	return out
 }
 
-const unlistedSuffix = " more findings of this kind are not listed"
-
-// unlisted returns the number of findings that d summarizes, or 0 for an ordinary finding. It is read
-// from the message so that it survives the API.
-func (d Diagnostic) unlisted() int {
-	if count, ok := strings.CutSuffix(d.Message, unlistedSuffix); ok {
-		if n, err := strconv.Atoi(count); err == nil {
-			return n
-		}
-	}
-	return 0
-}
-
 // Count returns how many findings have severity s, including those that are not listed.
 func (ds Diagnostics) Count(s Severity) int {
 	n := 0
 	for _, d := range ds {
 		if d.Severity == s {
-			n += max(1, d.unlisted())
+			n += max(1, d.Unlisted)
 		}
 	}
 	return n
@@ -151,7 +141,7 @@ func (ds Diagnostics) Sort() {
 			ComparePos(a.Pos, b.Pos),
 			cmp.Compare(b.Severity, a.Severity),
 			cmp.Compare(a.Code, b.Code),
-			cmp.Compare(a.unlisted(), b.unlisted()),
+			cmp.Compare(a.Unlisted, b.Unlisted),
 			cmp.Compare(a.Message, b.Message),
 		)
 	})

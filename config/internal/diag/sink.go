@@ -166,7 +166,8 @@ func (s *Sink) Close() Diagnostics {
 	for _, code := range slices.Sorted(maps.Keys(s.byCode)) {
 		if k := s.byCode[code]; k.n > MaxPerCode {
 			s.List = append(s.List, Diagnostic{Severity: k.last.Severity, Code: code, Pos: k.last.Pos,
-				Keyword: k.last.Keyword, Message: strconv.Itoa(k.n-MaxPerCode) + unlistedSuffix})
+				Keyword: k.last.Keyword, Unlisted: k.n - MaxPerCode,
+				Message: strconv.Itoa(k.n-MaxPerCode) + " more findings of this kind are not listed"})
 		}
 	}
 	idle := map[Pos]bool{} // lines that are ignored need no deprecation warning

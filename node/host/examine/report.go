@@ -3,6 +3,7 @@ package examine
 import (
 	"context"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -42,6 +43,19 @@ func Report(ctx context.Context, cfg *config.Config, gens *generations.Dir, name
 		r.Findings = append(r.Findings, lacking(cfg, gens, name)...)
 		r.Looked = append(r.Looked, doctor.Lacking)
 		r.Sort()
+	}
+	return r
+}
+
+// Witness judges a host that only votes: its cluster port, disk and clock. It needs no root, but sees the
+// firewall only with it.
+func Witness(ctx context.Context, gens *generations.Dir) doctor.Report {
+	r := Report(ctx, nil, gens, gens.Self.Name, 0)
+	other := func(check string) bool { return !slices.Contains([]string{"cluster-filter", "disk", "clock"}, check) }
+	r.Looked = slices.DeleteFunc(r.Looked, other)
+	r.Findings = slices.DeleteFunc(r.Findings, func(f doctor.Finding) bool { return other(f.Check) })
+	if r.Unseen = nil; os.Geteuid() != 0 {
+		r.Unseen = []string{"the firewall rules; a member that cannot reach the cluster port is reported instead"}
 	}
 	return r
 }

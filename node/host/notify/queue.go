@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/checker"
 	"quorate/internal/nowait"
 	"quorate/node"
 	"quorate/node/host/internal/spawn"
@@ -69,6 +70,7 @@ type Notified struct {
 	Failed                  bool
 	Slow                    bool // the script is still running; a second Notified follows when it ends
 	Took                    time.Duration
+	Refusal                 checker.Refusal
 }
 
 // SetNotifyTimeout sets notify_script_timeout for scripts that start from now on. 0 means no limit.
@@ -151,7 +153,7 @@ func (s *Scripts) startNotify(key string, q *queue, n node.Notify, c node.Notify
 	news := Notified{Instance: n.Name, State: n.State, Script: name(c.Command)}
 	p, err := s.Start(c.Command, c.Extra)
 	if err != nil {
-		news.Failed, news.Detail = true, "cannot be started: "+err.Error()
+		news.Failed, news.Detail, news.Refusal = true, "cannot be started: "+err.Error(), checker.RefusalOf(err)
 		s.tell(news)
 		return nil
 	}

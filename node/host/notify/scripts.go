@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/internal/scriptpolicy"
@@ -150,7 +151,7 @@ func (s *Scripts) trackOnce(a node.RunScript, id spawn.Identity, stop <-chan str
 	r := node.ScriptResult{Script: a.Script, ExitCode: -1}
 	p, err := spawn.Start(s.Spawn, a.Command, nil, id)
 	if err != nil {
-		err = notStarted(a.Command, err)
+		r.Refusal, err = checker.RefusalOf(err), notStarted(a.Command, err)
 		r.Disabled = errors.As(err, new(probe.NotStarted))
 		r.Detail = err.Error()
 		return r
@@ -219,7 +220,7 @@ func notStarted(c config.Command, err error) error {
 			why = fmt.Sprintf("%s needs the interpreter %q, which does not exist", at.Path, program)
 		}
 	}
-	return probe.NotStarted{Why: why}
+	return probe.NotStarted{Why: why, Policy: checker.RefusalOf(err)}
 }
 
 func name(c config.Command) string {

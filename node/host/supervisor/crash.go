@@ -53,7 +53,8 @@ func Crashes() int {
 func PredecessorDied(worker string) (e node.Entry, ok bool) {
 	how := os.Getenv(envDied)
 	_ = os.Unsetenv(envDied)
-	return node.Entry{Event: node.EventWorkerDied, Instance: worker, Detail: how +
+	n, _ := strconv.Atoi(os.Getenv(envCrashes))
+	return node.Entry{Event: node.EventWorkerDied, Instance: worker, Facts: node.Facts{Count: n}, Detail: how +
 		"; it has been restarted", Warn: true}, how != ""
 }
 

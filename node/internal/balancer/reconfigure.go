@@ -66,7 +66,7 @@ func (s *Services) configure(ev event.Configure) {
 	}
 	s.table.Configure(now, s.configured, len(s.services) > 0)
 
-	s.out.Report(event.Entry{Event: event.EventConfigApplied, Generation: ev.Generation,
+	s.out.Report(event.Entry{Event: event.EventConfigApplied, Generation: ev.Generation, Facts: event.WithCase(event.CaseChecker),
 		Detail: fmt.Sprintf("%s: %d virtual servers, %d checks", ev, len(s.services), s.checks.total)})
 	for _, a := range d.added {
 		s.pools.settle(a.service, "")

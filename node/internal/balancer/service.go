@@ -223,7 +223,7 @@ func (c *check) entry(kind event.EventKind, detail string) event.Entry {
 	if c.cfg.Asks() { // the label ends in an address
 		label += ":"
 	}
-	return event.Entry{Instance: c.service.name, Event: kind,
+	return event.Entry{Instance: c.service.name, Event: kind, Facts: event.Facts{Name: c.server().name()},
 		Detail: fmt.Sprintf("%s: %s %s", c.server().name(), label, detail)}
 }
 

@@ -7,14 +7,16 @@ import (
 	"strings"
 	"time"
 
+	"quorate/checker"
 	"quorate/node/internal/event"
 )
 
 // skip says why this host cannot run a check: a MISC_CHECK's program cannot be started, or another
 // kind of check may not read its files, or lacks its source address, port or interface.
 type skip struct {
-	why   string
-	since time.Duration
+	why    string
+	policy checker.Refusal
+	since  time.Duration
 }
 
 func (cs *checks) updateSkipped(c *check, ev event.ProbeResult) {
@@ -23,7 +25,7 @@ func (cs *checks) updateSkipped(c *check, ev event.ProbeResult) {
 		c.skipped = nil
 		cs.skipped--
 	case ev.Skipped && c.skipped == nil:
-		c.skipped = &skip{ev.Detail, cs.out.now}
+		c.skipped = &skip{ev.Detail, ev.Refusal, cs.out.now}
 		cs.skipped++
 	}
 }
@@ -56,9 +58,9 @@ func (cs *checks) skippedConditions(services []*service) (out []event.Condition)
 	}
 	for _, subject := range slices.Sorted(maps.Keys(groups)) {
 		g := groups[subject]
-		why, _, _ := strings.Cut(g.why, event.PolicyLacks) // the remedy quotes the missing line
-		todo := event.StartRemedy(g.why)
-		if !g.program && event.PolicyLine(g.why) == "" {
+		why := strings.TrimSuffix(g.why, event.PolicyLacks+g.policy.Line) // the remedy quotes the missing line
+		todo := event.RemedyToStart(g.policy)
+		if !g.program && g.policy == (checker.Refusal{}) {
 			todo = "correct bindto, bind_port or bind_if, or free this host's sockets; if bindto is a VIP, add " +
 				"ha_suspend to the virtual_server"
 		}

@@ -123,6 +123,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 		add(i.recentSplitBrain(now))
 		add(i.waits())
 		add(i.waitsForLease(e, now))
+		add(i.unenforcedLease(e))
 	}
 	out = append(out, e.lossyPaths()...)
 	if e.otherDaemon.name != "" {

@@ -58,7 +58,8 @@ func (e *Elector) configureInstances(c *config.Config, names map[*config.Instanc
 		if i != nil && kept[i] == nil && i.names.equal(names[ci]) {
 			kept[i] = ci
 			if was := i.cfg.Name; was != ci.Name {
-				e.report(event.Entry{Event: event.EventConfigRenamed, Instance: ci.Name, Detail: was + event.RenamedTo + ci.Name})
+				e.report(event.Entry{Event: event.EventConfigRenamed, Instance: ci.Name,
+					Detail: was + event.RenamedTo + ci.Name, Facts: event.Facts{Name: was}})
 			}
 		} else {
 			i = e.newInstance(ci, &c.Global, names[ci], groups[ci.Name])

@@ -96,7 +96,7 @@ func (i *instance) conflictCondition(e *Elector, r *routerRow) event.Condition {
 		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s advertises priority %d for %s; it is not a "+
 			"cluster member, so its adverts are ignored",
 			r.src, MAC(r.MAC), r.iface, r.Priority, words(r.VIPs))
-		c.Todo = IfRemovedDirector + fmt.Sprintf("if it is an intended peer such as keepalived, push a "+
+		c.Case, c.Todo = event.CaseForeign, IfRemovedDirector+fmt.Sprintf("if it is an intended peer such as keepalived, push a "+
 			"configuration with cluster { peer %s }. Otherwise, locate the router by its MAC address and "+
 			"stop VRRP there",
 			r.src)

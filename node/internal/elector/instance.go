@@ -10,6 +10,7 @@ import (
 	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
+	"quorate/node/internal/policy"
 	"quorate/vrrp"
 )
 
@@ -164,13 +165,14 @@ func (i *instance) evaluate(e *Elector) {
 	adopt, successor := adoption == adoptNow, !i.started && e.now < i.start.inheritUntil
 	i.own.tracks = i.tracks(e)
 	d := i.decide(e, nil)
-	for !i.started && !adopt && !successor && d.Override != nil && !d.Override.Drains() { // the VIPs were lost meanwhile
+	start := policy.Start{Inherited: adopt, Successor: successor}
+	for !i.started && start.Expires(d.Override) {
 		e.overrides.expire(d.Override)
 		i.own.override = nil
 		d = i.decide(e, nil)
 	}
 	sum := d.Priority
-	i.best, i.lowered = sum.Best, sum.Lowered
+	i.best, i.lowered, i.own.failing = sum.Best, sum.Lowered, sum.Failing
 	if !adopt && !successor && !i.started && sum.Waiting {
 		return // it might have to start in FAULT
 	}
@@ -188,14 +190,17 @@ func (i *instance) evaluate(e *Elector) {
 		i.step(e, vrrp.SetFaults{Faults: faults})
 	}
 	if sum.Priority != i.m.Priority() {
+		i.own.next = d.Override
 		i.step(e, vrrp.SetPriority{Priority: sum.Priority, Detail: sum.Detail})
 	}
 	if !i.started {
 		i.started = true
 		i.updateMembers(e)
 		i.react(e, nil)
-		i.start.adopting = adopt && len(i.faults) == 0 && i.m.Limits().Forbid == ""
-		joins := (successor || i.group != nil && i.group.othersMaster(i)) && len(i.faults) == 0
+		start.Faulty, start.Forbidden = len(i.faults) > 0, i.m.Limits().Forbid != ""
+		start.GroupMaster = i.group != nil && i.group.othersMaster(i)
+		i.start.adopting = start.Resumes()
+		joins := start.Joins()
 		if joins {
 			i.own.lease.grace = e.now + leaseGrace
 		}

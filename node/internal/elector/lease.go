@@ -206,15 +206,17 @@ func (e *Elector) saveLeases() {
 // leaseWaitReported is how long an instance waits for its lease before that is a problem.
 const leaseWaitReported = 500 * time.Millisecond
 
-// waitsForLease is the condition that an instance lacks its lease, or that the kernel cannot enforce it.
+// unenforcedLease is the condition that the kernel cannot enforce the instance's lease.
+func (i *instance) unenforcedLease(e *Elector) (c event.Condition, is bool) {
+	return event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, Case: event.CaseUnfenced, SinceAt: i.last.at,
+		Text: "\"takeover quorum\" cannot be enforced because the kernel has no nftables. If clusterd " +
+			"hangs, this host keeps answering for the VIPs after its lease expires",
+		Todo: "modprobe nf_tables, or install a kernel with nftables"}, e.fence.lacks && i.leased()
+}
+
+// waitsForLease is the condition that an instance lacks its lease.
 // Every takeover waits briefly for its lease, which does not count.
 func (i *instance) waitsForLease(e *Elector, now time.Duration) (c event.Condition, is bool) {
-	if e.fence.lacks && i.leased() {
-		return event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, SinceAt: i.last.at,
-			Text: "\"takeover quorum\" cannot be enforced because the kernel has no nftables. If clusterd " +
-				"hangs, this host keeps answering for the VIPs after its lease expires",
-			Todo: "modprobe nf_tables, or install a kernel with nftables"}, true
-	}
 	if i.m.Limits().Forbid == "" || i.own.lease.waits == 0 || now-i.own.lease.waits < leaseWaitReported {
 		return c, false
 	}

@@ -170,11 +170,14 @@ const OwnerLast = ", on the owner's host last"
 // coexistence is the condition that another daemon runs VRRP on this host. Until this director has a
 // configuration, stopping the other would take the VIPs down.
 func (e *Elector) coexistence() event.Condition {
-	todo := "remove VRRP from the other daemon's configuration" + OwnerLast
+	todo, how := "remove VRRP from the other daemon's configuration"+OwnerLast, vrrp.Case("")
 	if strings.HasPrefix(e.otherDaemon.name, "keepalived") {
 		todo = "stop keepalived" + OwnerLast + ": " + e.otherDaemon.stop
+		if how = event.CaseStop; e.generations.Running != nil && e.generations.Running.HasStopScripts() {
+			how = event.CaseKill
+		}
 	}
-	c := event.Condition{Kind: event.EventVRRPOtherDaemon, SinceAt: e.otherDaemon.since,
+	c := event.Condition{Kind: event.EventVRRPOtherDaemon, Case: how, SinceAt: e.otherDaemon.since,
 		Text: e.otherDaemon.name + " also runs VRRP on this host; the two daemons do not receive each other's " +
 			"adverts, so both may become owner",
 		Todo: todo}
@@ -188,7 +191,7 @@ func (e *Elector) coexistence() event.Condition {
 	case e.idle:
 		c.Text = e.otherDaemon.name + " runs VRRP on this host. Keep it running, because clusterd has no " +
 			"configuration yet and cannot take over the VIPs"
-		c.Todo = "run clusterctl push keepalived.conf, then check clusterctl status for the next step"
+		c.Case, c.Todo = event.CaseKeep, "run clusterctl push keepalived.conf, then check clusterctl status for the next step"
 	case len(owns) > 0:
 		c.Text = fmt.Sprintf(
 			"%s also runs VRRP on this host and owns %s; the two daemons do not receive each other's adverts",

@@ -32,9 +32,9 @@ func (o *overrides) update() {
 // expire ends a failover or a forced takeover, so that it does not take the VIPs a second time.
 func (o *overrides) expire(x *event.VIPOrder) {
 	switch {
-	case x == nil || x.Drains():
+	case !policy.EndsWithTenure(x):
 		return
-	case x.Relieves != "":
+	case x.Kind() == event.OverrideForced:
 		o.endForced(x.Same)
 	case !slices.ContainsFunc(o.expired, x.Same):
 		o.expired = append(o.expired, *x)
@@ -135,7 +135,7 @@ func (i *instance) replacedMaster(e *Elector) (a netip.Addr) {
 // forcedTakeover is the condition for that. The remedy appears with the unreachable director.
 func (i *instance) forcedTakeover(e *Elector) (c event.Condition, is bool) {
 	o := i.own.override
-	if o == nil || o.Relieves == "" || i.m.State() != vrrp.Master {
+	if o == nil || o.Kind() != event.OverrideForced || i.m.State() != vrrp.Master {
 		return c, false
 	}
 	return event.Condition{Kind: event.EventVRRPCutOff, Subject: i.cfg.Name, Reported: true, SinceAt: i.last.at,

@@ -16,6 +16,10 @@ type ownership struct {
 	settings policy.Settings
 	tracks   []vrrp.Tracked  // as of the last evaluate
 	override *event.VIPOrder // in force
+	next     *event.VIPOrder // the override behind the priority that is being set
+	failing  []string        // see vrrp.Evaluation
+	blocked  bool            // see event.Mute
+	facts    event.Facts     // of the last transition
 	boost    boost
 	lease    lease
 

@@ -3,7 +3,6 @@ package elector
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
@@ -18,7 +17,7 @@ func (e *Elector) Testify(now time.Duration, q event.PeerQuery) event.PeerReply 
 	r := event.PeerReply{ID: q.ID, Missed: e.peers.Missed(q.Owner)}
 	now = max(now, e.now)
 	if i := e.index.byName[q.Instance]; i != nil {
-		r.Holds, r.Was = i.holding(e, now, q.Addr), i.lastTenure(now, q.Addr)
+		r.Holds, r.Was = i.holding(e, now, q.Addr), i.lastTenure(e, now, q.Addr)
 		if i.peers.Answer(now, q, &r); r.Hears && q.Seek && q.Addr == i.first() {
 			r.Seen = i.observations(now)
 		}
@@ -68,6 +67,7 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 
 func (e *Elector) sendFailed(ev event.Mute) {
 	if i := e.index.byVRID[vridKey{ev.Interface, ev.VRID, ev.IPv6}]; i != nil && i.m.SendFailure() != ev.Why {
+		i.own.blocked = ev.Blocked
 		i.react(e, peers.SendFailed{Why: ev.Why})
 	}
 }
@@ -132,7 +132,9 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 		c.Todo = fmt.Sprintf("run clusterctl doctor %s to check that director's firewall. If the firewall "+
 			"allows the adverts, look for a filter or a one-way link in the network",
 			shellescape.Quote(name))
-	} else if !strings.Contains(why, "operation not permitted") { // EPERM, which a firewall rule causes
+	} else if i.own.blocked {
+		c.Case = event.CaseFirewall
+	} else {
 		c.Todo = fmt.Sprintf("check the address and MTU of the interface (ip address show %s) and, with "+
 			"unicast_peer, the route to each peer (ip route get PEER)", shellescape.Quote(i.cfg.Interface.V))
 	}

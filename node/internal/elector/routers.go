@@ -248,12 +248,14 @@ func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 		i.react(e, peers.BetterMaster{Master: r.Heard.Src, Priority: r.Priority, Evidence: filteredHow})
 	}
 	e.recordCondition(event.Condition{Kind: event.EventVRRPFiltered, Subject: i.cfg.Name, Peer: r.Heard.Src.String(),
+		Case: event.CaseFirewall,
 		Text: fmt.Sprintf("this host's firewall (or rp_filter) drops adverts from %s on %s",
 			r.Heard.Src, r.iface), Todo: LetThrough}, evidenceKeep, 0)
 	if more, ok := e.routers.limit.allows(e.now, subject{kind: "filtered", where: r.iface, vrid: r.vrid}); ok {
-		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPFiltered, Warn: true, Detail: fmt.Sprintf(
-			"adverts from %s arrive on %s, but this host's firewall (or rp_filter) drops them%s; %s%s",
-			r.Heard.Src, r.iface, both, LetThrough, more)})
+		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPFiltered, Warn: true,
+			Facts: event.Facts{Facts: vrrp.Facts{Peer: r.Heard.Src}}, Detail: fmt.Sprintf(
+				"adverts from %s arrive on %s, but this host's firewall (or rp_filter) drops them%s; %s%s",
+				r.Heard.Src, r.iface, both, LetThrough, more)})
 	}
 }
 

@@ -28,7 +28,9 @@ const (
 type splitBrain struct {
 	with         string
 	since, ended time.Duration
-	told         bool
+	told         bool          // two replies have confirmed it
+	reported     bool          // it is in the journal and the status
+	woke         time.Duration // the end of a stall of either director, during which only the other one answered
 	seen         time.Duration // the last reply that showed it
 	later, cause string        // which director became master second, and why
 }
@@ -45,10 +47,32 @@ type SplitBrain struct {
 // finished returns the last split brain, if it ended within the last hour. It counts until the other
 // director was last known to be MASTER.
 func (d *splitBrain) finished(now time.Duration) *SplitBrain {
-	if !d.told || d.ended <= 0 || now-d.ended >= splitBrainShown || d.seen-d.since < minOverlap {
+	if !d.reported || d.ended <= 0 || now-d.ended >= splitBrainShown || d.seen-d.began() < minOverlap {
 		return nil
 	}
-	return &SplitBrain{With: d.with, Lasted: d.seen - d.since, EndedAt: d.seen}
+	return &SplitBrain{With: d.with, Lasted: d.seen - d.began(), EndedAt: d.seen}
+}
+
+// began returns since when both directors answered clients.
+func (d *splitBrain) began() time.Duration { return max(d.since, d.woke) }
+
+// lastWake returns the end of the latest stall of this director or its peer, see event.Holding.
+func (e *Elector) lastWake(peerAwake time.Duration) time.Duration {
+	if peerAwake > 0 {
+		return max(e.stall.woke, e.now-peerAwake)
+	}
+	return e.stall.woke
+}
+
+// awake returns event.Holding.Awake. The stall may not have been noticed yet.
+func (e *Elector) awake(now time.Duration) time.Duration {
+	switch {
+	case e.stall.after > 0 && now > e.stall.after && e.can.Fence && !e.fence.lacks:
+		return 1
+	case e.stall.woke > 0:
+		return max(now-e.stall.woke, 1)
+	}
+	return 0
 }
 
 func (d *splitBrain) lasts() bool { return d.with != "" && d.ended == 0 }
@@ -70,15 +94,19 @@ func (i *instance) holding(e *Elector, now time.Duration, a netip.Addr) *event.H
 	if owner { // it may have had the VIP earlier while it was fenced
 		at = max(at, i.last.at)
 	}
-	return &event.Holding{For: now - at, Owner: owner}
+	return &event.Holding{For: now - at, Owner: owner, Awake: e.awake(now)}
 }
 
 // lastTenure answers an audit about the past.
-func (i *instance) lastTenure(now time.Duration, a netip.Addr) *event.Tenure {
+func (i *instance) lastTenure(e *Elector, now time.Duration, a netip.Addr) *event.Tenure {
 	r := i.tenure
 	told := i.splitBrain.told && i.splitBrain.since < r.Ended && i.splitBrain.ended >= r.Began
 	if a.IsValid() && i.first() == a && r.Ended > 0 && now-r.Ended < tenureKept && !told {
-		return &event.Tenure{Began: now - r.Began, Ended: now - r.Ended, Why: r.Why}
+		if e.stall.woke > 0 {
+			r.Awake = max(now-e.stall.woke, 1)
+		}
+		return &event.Tenure{Began: now - r.Began, Ended: now - r.Ended, Why: r.Why,
+			Awake: r.Awake}
 	}
 	return nil
 }
@@ -103,9 +131,12 @@ func (i *instance) reportPastSplitBrain(e *Elector, with string, r event.Tenure)
 	if d.ended-d.since < minOverlap || i.splitBrain.lasts() || i.splitBrain.told && i.splitBrain.ended >= d.since {
 		return
 	}
-	d.seen = d.ended
+	d.seen, d.woke = d.ended, e.lastWake(r.Awake)
+	d.reported = d.ended-d.began() >= minOverlap
 	i.splitBrain = d
-	i.finishSplitBrain(e, with, d.ended)
+	if i.finishSplitBrain(e, with, d.ended); !d.reported {
+		return
+	}
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf(
 			"%[1]s. It began during a network partition, when %[3]s took over (reason %[4]s). It ended %[2]v ago",
@@ -121,8 +152,11 @@ func (i *instance) checkSplitBrain(e *Elector, ev event.PeerReply) {
 			*d = splitBrain{with: ev.From, since: e.now - ours, later: "this director",
 				cause: i.last.reason + ": " + i.last.detail}
 			i.audit.due = min(i.audit.due, e.now+splitBrainEvery)
-		} else if !d.told {
+		} else {
 			d.told = true
+		}
+		if d.woke = e.lastWake(h.Awake); d.told && !d.reported && (d.woke <= d.since || e.now-d.woke >= minOverlap) {
+			d.reported = true
 			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
 				Detail: fmt.Sprintf("split brain: %s and this director both answer for VIP %v. It began "+
 					"%v ago, when this director took over (reason %s)",
@@ -152,6 +186,8 @@ func (i *instance) endSplitBrain(e *Elector, why string) {
 	}
 	if d.ended = e.now; !d.told {
 		i.splitBrain = splitBrain{}
+	}
+	if !d.reported {
 		return
 	}
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, To: "over",
@@ -161,13 +197,13 @@ func (i *instance) endSplitBrain(e *Elector, why string) {
 func (i *instance) splitBrainText() string {
 	return fmt.Sprintf("%s and this director were both MASTER for %v (a split brain that lasted %v)",
 		i.splitBrain.with, i.first(),
-		spell(i.splitBrain.ended-i.splitBrain.since))
+		spell(i.splitBrain.ended-i.splitBrain.began()))
 }
 
 // recentSplitBrain is the remark that follows a split brain.
 func (i *instance) recentSplitBrain(now time.Duration) (c event.Condition, is bool) {
 	d := &i.splitBrain
-	if !d.told || d.ended <= 0 || now-d.ended >= splitBrainShown {
+	if !d.reported || d.ended <= 0 || now-d.ended >= splitBrainShown {
 		return c, false
 	}
 	return event.Condition{Kind: event.EventVRRPDouble, Subject: i.cfg.Name, Remark: true, Reported: true,

@@ -76,7 +76,8 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		State: i.m.State().String(), ChangedAt: i.last.at,
 		Base: i.cfg.Priority.V, Priority: int(i.m.Priority()), Source: i.source, Master: i.owner(),
 		Reason: i.last.reason, Detail: i.last.detail, Cause: i.last.cause, Trigger: i.last.trigger, Preempt: !i.cfg.NoPreempt.V,
-		Best: int(i.best), Lowered: i.lowered, Order: i.own.override,
+		Best: int(i.best), Lowered: i.lowered, Failing: slices.Clone(i.own.failing), Facts: i.own.facts,
+		Order:          i.own.override,
 		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(), Timing: e.generations.Running.Timing(i.cfg),
 		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
@@ -85,6 +86,11 @@ func (i *instance) status(e *Elector) InstanceStatus {
 	if i.m.State() == vrrp.Fault { // the fault that began it may have ended
 		if f := i.m.Faults(); len(f) > 0 {
 			s.Reason, s.Detail = f[0].Reason.String(), f[0].Detail
+		}
+		for _, name := range i.watched {
+			if l := e.links[name]; l != nil && l.Exists && !l.up() && s.Down == "" {
+				s.Down = name
+			}
 		}
 	}
 	if i.m.State() == vrrp.Master {
@@ -144,7 +150,11 @@ type InstanceStatus struct {
 	Priority  int           `json:"priority"`                // effective
 	Best      int           `json:"best_priority,omitempty"` // if everything tracked were healthy
 	// what is not, and what that costs: "load exit 1 (-60)"
-	Lowered string          `json:"lowered,omitempty"`
+	Lowered string `json:"lowered,omitempty"`
+	// Failing names the trackers that cause FAULT or lower the priority, even during a drain.
+	Failing []string        `json:"failing,omitempty"`
+	Down    string          `json:"down,omitempty"`  // in FAULT, an interface of the instance that is down
+	Facts   event.Facts     `json:"facts,omitzero"`  // of the last transition
 	Order   *event.VIPOrder `json:"order,omitempty"` // the override in force
 	Group   string          `json:"group,omitempty"` // its vrrp_sync_group
 	Source  netip.Addr      `json:"source,omitzero"` // of its adverts

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/checker"
 	"quorate/config"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
@@ -23,9 +24,11 @@ type tracker struct {
 	judged  bool           // a result has decided the verdict, or confirmed that of init_fail
 	script  *config.Script // nil for other kinds
 	running bool
-	due     time.Duration // next start
-	since   time.Duration // of the verdict
-	exit    int           // of the last run
+	due     time.Duration   // next start
+	since   time.Duration   // of the verdict
+	exit    int             // of the last run
+	refusal checker.Refusal // of the last run
+	pushed  int64           // the generation that added or changed it, until it first passes
 }
 
 // TrackerStatus is what status shows of a vrrp_script, track_file and the like.
@@ -35,14 +38,20 @@ type TrackerStatus struct {
 	Health string `json:"health"`         // unknown, good, bad or disabled
 	Exit   int    `json:"exit,omitempty"` // of a script: how it ended last
 	Value  int    `json:"-"`              // of a file: its number; of a process: how many run
+	// FailsSince is the generation that added or changed a tracker which has failed ever since.
+	FailsSince int64 `json:"fails_since,omitempty"`
 }
 
 // Trackers lists everything that instances track except interfaces, in file order.
 func (e *Elector) Trackers() []TrackerStatus {
 	out := make([]TrackerStatus, 0, len(e.trackers))
 	for _, t := range e.trackers {
-		out = append(out, TrackerStatus{Kind: t.Config().Kind.String(), Name: t.Config().Name,
-			Health: t.Health().String(), Exit: t.exit, Value: t.Value()})
+		s := TrackerStatus{Kind: t.Config().Kind.String(), Name: t.Config().Name,
+			Health: t.Health().String(), Exit: t.exit, Value: t.Value()}
+		if t.Health() == vrrp.HealthBad {
+			s.FailsSince = t.pushed
+		}
+		out = append(out, s)
 	}
 	return out
 }
@@ -86,9 +95,10 @@ func (e *Elector) configureTrackers(c *config.Config) {
 		if at >= 0 {
 			t.Tracker, t.judged, t.running, t.due, t.since, t.exit = old[at].Tracker, old[at].judged,
 				old[at].running, old[at].due, old[at].since, old[at].exit
+			t.pushed = old[at].pushed
 			t.Reconfigure(cfg)
-		} else {
-			t.Tracker, t.due = vrrp.NewTracker(cfg), e.now
+		} else if t.Tracker, t.due = vrrp.NewTracker(cfg), e.now; !e.causes.First {
+			t.pushed = e.generations.Number
 		}
 		e.trackers = append(e.trackers, t)
 	}
@@ -196,7 +206,7 @@ func (e *Elector) scriptResult(ev event.ScriptResult) {
 		}(t.Detail())
 	}
 	e.tracked(vrrp.TrackScript, ev.Script, func(t *tracker) bool {
-		t.running, t.exit = false, ev.ExitCode
+		t.running, t.exit, t.refusal = false, ev.ExitCode, ev.Refusal
 		if ev.Disabled {
 			return t.Disable(event.ScriptOutcome(ev))
 		}
@@ -208,7 +218,9 @@ func (e *Elector) scriptResult(ev event.ScriptResult) {
 // changed reports and applies a new verdict.
 func (t *tracker) changed(e *Elector) {
 	c := t.Config()
-	t.since = e.now
+	if t.since = e.now; t.Health() == vrrp.HealthGood {
+		t.pushed = 0
+	}
 	en := event.Entry{Instance: c.Name, Detail: t.Detail(), To: t.Health().String(),
 		Warn: t.Health() == vrrp.HealthBad}
 	switch {
@@ -239,7 +251,7 @@ func (e *Elector) badTrackers() (out []event.Condition) {
 				SinceAt: t.since,
 				Text: "vrrp_script cannot be started and is ignored by the instances that track it: " +
 					t.Detail(),
-				Todo: event.StartRemedy(t.Detail())})
+				Todo: event.RemedyToStart(t.refusal)})
 		}
 	}
 	return out

@@ -1,6 +1,7 @@
 package elector
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,8 +18,11 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 		i.reportYield(e, t)
 	}
 	i.updateBoost(e, t)
-	flap := i.flapNote(e, t)
-	i.last.at, i.last.reason, i.last.detail = e.now, t.Reason.String(), flap+t.Detail
+	i.last.at, i.last.reason, i.last.detail = e.now, t.Reason.String(), t.Detail
+	i.own.facts = event.Facts{Facts: t.Facts}
+	if t.Reason == vrrp.ReasonOrder {
+		i.own.facts = withOverride(i.own.facts, i.decide(e, nil).Override)
+	}
 	i.last.cause, i.last.trigger = t.Cause, e.causes.Trigger()
 	i.count(t.To.String())
 	if t.From == vrrp.Master {
@@ -42,7 +46,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 		kind = event.EventVRRPStop
 	}
 	e.report(event.Entry{Instance: i.cfg.Name, Event: kind, From: t.From.String(), To: t.To.String(),
-		Reason: i.last.reason, Detail: t.Detail, Gap: t.Gap, Warn: t.To == vrrp.Fault})
+		Reason: i.last.reason, Detail: t.Detail, Gap: t.Gap, Facts: i.own.facts, Warn: t.To == vrrp.Fault})
 	if i.resumes() && i.start.owned != nil {
 		i.last.at, i.last.reason, i.last.detail = i.start.owned.Since, i.start.owned.Reason, i.start.owned.Detail
 	}
@@ -55,18 +59,12 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	}
 }
 
-// flapTime is how soon after yielding a preemption counts as a flap.
-const flapTime = time.Minute
-
-// flapNote is the prefix for the status of a director that takes back VIPs that it has just lost to a
-// takeover. It runs before the transition is recorded.
-func (i *instance) flapNote(e *Elector, t vrrp.Transition) string {
-	yielded := i.last.reason == vrrp.ReasonHigherPriority.String() || i.last.reason == vrrp.ReasonStall.String()
-	if t.To != vrrp.Master || t.Reason != vrrp.ReasonPreempt || !yielded || e.now-i.last.at > flapTime {
-		return ""
+// withOverride adds an override to the facts of what it caused. o may be nil.
+func withOverride(f event.Facts, o *event.VIPOrder) event.Facts {
+	if o != nil {
+		f.Override, f.By, f.Name = o.Kind(), o.By, o.Node
 	}
-	return fmt.Sprintf("flapping: this director took the VIPs back only %v "+
-		"after stepping down; ", spell(e.now-i.last.at))
+	return f
 }
 
 // count counts a transition by state and reason.
@@ -148,7 +146,13 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 		}
 		detail += more
 	}
-	en := event.Entry{Instance: i.cfg.Name, Event: event.EventKind("vrrp." + n.Kind.String()), Detail: detail}
+	en := event.Entry{Instance: i.cfg.Name, Event: event.EventKind("vrrp." + n.Kind.String()), Detail: detail,
+		Facts: event.Facts{Facts: n.Facts}}
+	en.Facts.Peer = n.Src
+	if _, ordered := e.causes.Event.(event.VIPOrders); ordered && n.Kind == vrrp.NotePriority {
+		en.Facts = withOverride(en.Facts, cmp.Or(i.own.next, i.own.override))
+		en.Facts.Ended = i.own.next == nil
+	}
 	if n.Kind == vrrp.NoteRejected {
 		en.Reason, en.Warn = n.Reject.String(), true
 	}
@@ -156,7 +160,10 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 }
 
 // stall detects that the worker did not run when an advert was due.
-type stall struct{ due, after time.Duration }
+type stall struct {
+	due, after time.Duration
+	woke       time.Duration // the end of the last stall of an owner that the fence could silence
+}
 
 // sentAdvert records an advert, and the instant after which a missing next one means a stall.
 func (i *instance) sentAdvert(e *Elector) {
@@ -177,7 +184,11 @@ func (e *Elector) reportStall() {
 	if slices.ContainsFunc(e.instances, func(i *instance) bool {
 		return i.m.State() == vrrp.Master && e.now-i.peers.LastSent() > 2*i.cfg.AdvertInt.V
 	}) {
-		e.report(event.Entry{Event: event.EventVRRPLapse, Warn: true, Detail: fmt.Sprintf(
+		if e.can.Fence && !e.fence.lacks {
+			e.stall.woke = e.now
+		}
+		facts := event.Facts{Facts: vrrp.Facts{Lasted: e.now - e.stall.due}}
+		e.report(event.Entry{Event: event.EventVRRPLapse, Warn: true, Facts: facts, Detail: fmt.Sprintf(
 			"the vrrp worker was stalled for at least %v; look for high load or a paused virtual machine",
 			spell(e.now-e.stall.due))})
 	}

@@ -21,6 +21,7 @@ type Mute struct {
 	VRID      uint8
 	IPv6      bool
 	Why       string
+	Blocked   bool // the reason is this host's firewall
 }
 
 // Stage announces a generation that the cluster is about to activate. Its adverts are accepted from now

@@ -6,13 +6,18 @@ import (
 	"net/netip"
 	"strings"
 	"time"
+
+	"quorate/checker"
+	"quorate/vrrp"
 )
 
 // Condition is a problem that lasts. The journal records its start and end, and status shows it in
 // between.
 type Condition struct {
-	Kind     EventKind `json:"kind"`               // as Entry.Event
-	Subject  string    `json:"subject,omitempty"`  // instance, service, interface; empty: the director
+	Kind    EventKind `json:"kind"`              // as Entry.Event
+	Subject string    `json:"subject,omitempty"` // instance, service, interface; empty: the director
+	// Case distinguishes conditions of one kind and subject, such as what is failing for host.error.
+	Case     vrrp.Case `json:"case,omitempty"`
 	Text     string    `json:"text"`               // what is wrong, without the subject's name
 	Todo     string    `json:"todo,omitempty"`     // the next command
 	Critical bool      `json:"critical,omitempty"` // clients may reach no host, or the wrong one
@@ -61,20 +66,9 @@ const PolicyLacks = "; missing policy line: "
 // PolicyBroken follows the name of a script policy that cannot be used.
 const PolicyBroken = " cannot be used, so nothing is allowed: "
 
-// StartRemedy returns the remedy for a program that cannot be started for the given reason.
-func StartRemedy(why string) string {
-	return cmp.Or(PolicyLine(why), "install the file") +
+// RemedyToStart returns the remedy for a program that cannot be started.
+func RemedyToStart(r checker.Refusal) string {
+	return cmp.Or(r.Remedy(), "install the file") +
 		"; clusterd then retries automatically. Alternatively, remove the script or check from the " +
 		"configuration"
-}
-
-// PolicyLine returns the remedy if the script policy refused the program, and otherwise "".
-func PolicyLine(why string) string {
-	if _, line, ok := strings.Cut(why, PolicyLacks); ok {
-		return `as root, add the line "` + line + `" to the policy file`
-	}
-	if file, _, ok := strings.Cut(why, PolicyBroken); ok {
-		return "as root, fix " + file[strings.LastIndexByte(file, ' ')+1:]
-	}
-	return ""
 }

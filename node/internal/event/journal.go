@@ -1,9 +1,7 @@
 package event
 
 import (
-	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"quorate/node/internal/vserver"
@@ -26,6 +24,7 @@ type Entry struct {
 	To       string    `json:"to,omitempty"`
 	Reason   string    `json:"reason,omitempty"`
 	Detail   string    `json:"detail,omitempty"`
+	Todo     string    `json:"todo,omitempty"` // the remedy, at the start of a condition
 	Warn     bool      `json:"warn,omitempty"`
 	// Gap is, for a takeover, the longest time that the VIPs can have gone unanswered.
 	Gap time.Duration `json:"gap_ns,omitempty"`
@@ -42,16 +41,16 @@ type Entry struct {
 	// Repaired is the kind of resource that was restored after another program changed it: address, route,
 	// rule, interface, firewall, sysctl or service.
 	Repaired string `json:"repaired,omitempty"`
+	// Facts are empty in entries of releases up to 25d85773.
+	Facts Facts `json:"facts,omitzero"`
 }
 
-const RenamedTo = " -> "
-
-// Renamed returns the previous name of an instance, if the entry reports a rename.
-func (e Entry) Renamed() (was string, ok bool) {
-	if e.Event != EventConfigRenamed {
-		return "", false
+// WithTodo returns the detail, followed by the remedy if there is one.
+func (e Entry) WithTodo() string {
+	if e.Todo == "" {
+		return e.Detail
 	}
-	return strings.CutSuffix(e.Detail, RenamedTo+e.Instance)
+	return e.Detail + ". What to do: " + e.Todo
 }
 
 // About reports whether an entry is about an instance, a service by any of its names, or a real
@@ -61,11 +60,10 @@ func (e Entry) About(name string) bool {
 		return true
 	}
 	addr, port := vserver.ParseEndpoint(name)
-	return addr.IsValid() && slices.ContainsFunc(strings.Fields(e.Detail), func(word string) bool {
-		word = strings.Trim(word, ":,;()")
-		a, err := netip.ParseAddrPort(word)
-		return word == name || err == nil && port == 0 && a.Addr() == addr
-	})
+	if server, serverPort := vserver.ParseEndpoint(e.Facts.Name); server.IsValid() {
+		return addr == server && (port == 0 || port == serverPort)
+	}
+	return addr.IsValid() && e.mentions(name, addr, port == 0)
 }
 
 func (Report) action() {}

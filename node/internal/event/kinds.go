@@ -62,6 +62,8 @@ const (
 	EventClusterGivenUp EventKind = "cluster.given-up"
 	// A director has local changes, made with --local.
 	EventClusterLocal EventKind = "cluster.local"
+	// This director lost cluster quorum, or regained it.
+	EventClusterNoQuorum EventKind = "cluster.no-quorum"
 	// The upgrade from release 506b534 cannot finish until every director runs the new release.
 	EventClusterUpgrading EventKind = "cluster.upgrading"
 	// A worker applied a configuration.
@@ -245,6 +247,8 @@ const (
 	EventVRRPOtherDaemon EventKind = "vrrp.other-daemon"
 	// Another member advertises a different VIP list for the same instance.
 	EventVRRPOtherList EventKind = "vrrp.other-list"
+	// An operator ended a drain or a manual failover.
+	EventVRRPOverrideEnded EventKind = "vrrp.override-ended"
 	// The effective priority of an instance changed.
 	EventVRRPPriority EventKind = "vrrp.priority"
 	// An owner sent an advert with priority 0 to give up its VIPs.

@@ -23,6 +23,8 @@ type AskCaught struct{ ID uint64 }
 type Holding struct {
 	For   time.Duration `json:"for"`
 	Owner bool          `json:"owner"` // false for a stray VIP
+	// Awake is the time since a stall during which the fence silenced the director; 0 if there was none.
+	Awake time.Duration `json:"awake,omitempty"`
 }
 
 // Tenure is the last period in which a director was master, given as ages. It reveals a split brain
@@ -30,7 +32,8 @@ type Holding struct {
 type Tenure struct {
 	Began time.Duration `json:"began"`
 	Ended time.Duration `json:"ended"`
-	Why   string        `json:"why"` // it became master
+	Why   string        `json:"why"`             // it became master
+	Awake time.Duration `json:"awake,omitempty"` // see Holding
 }
 
 // Neighbour is another member of the cluster.

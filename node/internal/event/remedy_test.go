@@ -3,20 +3,21 @@ package event_test
 import (
 	"testing"
 
+	"quorate/checker"
 	"quorate/node/internal/event"
 )
 
 // A program that the host's policy does not let run is there: to install it again is no help.
 func TestStartable(t *testing.T) {
 	t.Parallel()
-	for why, want := range map[string]string{
-		"/etc/quorate/policy" + event.PolicyBroken + "line 3": "as root, fix /etc/quorate/policy; clusterd then retries automatically. Alternatively, remove the script or check from the configuration",
-		"/opt/x: no such file or directory":                   "install the file; clusterd then retries automatically. Alternatively, remove the script or check from the configuration",
-		"/etc/quorate/policy does not allow a pushed configuration to run /opt/x" + event.PolicyLacks +
-			"run /opt/x": "as root, add the line \"run /opt/x\" to the policy file; clusterd then retries automatically. Alternatively, remove the script or check from the configuration",
+	const rest = "; clusterd then retries automatically. Alternatively, remove the script or check from the configuration"
+	for refusal, want := range map[checker.Refusal]string{
+		{Broken: "/etc/quorate/policy"}: "as root, fix /etc/quorate/policy",
+		{}:                              "install the file",
+		{Line: "run /opt/x"}:            `as root, add the line "run /opt/x" to the policy file`,
 	} {
-		if got := event.StartRemedy(why); got != want {
-			t.Errorf("%s: %s", why, got)
+		if got := event.RemedyToStart(refusal); got != want+rest {
+			t.Errorf("%+v: %s", refusal, got)
 		}
 	}
 }

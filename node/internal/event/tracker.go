@@ -5,15 +5,17 @@ import (
 	"slices"
 	"time"
 
+	"quorate/checker"
 	"quorate/config"
 )
 
 // ScriptResult answers RunScript.
 type ScriptResult struct {
 	Script   string
-	ExitCode int    // 0 good; -1 with Detail when it was killed or could not run
-	Detail   string // "exit 1", "timed out after 2s", "/x: no such file or directory"
-	Disabled bool   // it cannot be started, which says nothing about what it checks
+	ExitCode int             // 0 good; -1 with Detail when it was killed or could not run
+	Detail   string          // "exit 1", "timed out after 2s", "/x: no such file or directory"
+	Disabled bool            // it cannot be started, which says nothing about what it checks
+	Refusal  checker.Refusal // if Disabled
 }
 
 // ScriptOutcome describes how a script ended.

@@ -29,6 +29,33 @@ type VIPOrder struct {
 	Barred bool `json:"barred,omitempty"`
 }
 
+// OverrideKind says what a VIPOrder does.
+type OverrideKind string
+
+// Kinds of overrides.
+const (
+	OverrideDrain    OverrideKind = "drain"
+	OverrideFailover OverrideKind = "failover"
+	OverrideForced   OverrideKind = "forced"  // a takeover from an unreachable master
+	OverrideDropped  OverrideKind = "dropped" // the drain of a director that clusterctl recover has dropped
+	OverrideBarred   OverrideKind = "barred"  // the same, without a last resort
+)
+
+// Kind returns what the override does.
+func (o VIPOrder) Kind() OverrideKind {
+	switch {
+	case o.Relieves != "":
+		return OverrideForced
+	case o.Instance != "":
+		return OverrideFailover
+	case o.Barred:
+		return OverrideBarred
+	case o.Dropped:
+		return OverrideDropped
+	}
+	return OverrideDrain
+}
+
 // Drains reports whether the override is a drain.
 func (o VIPOrder) Drains() bool { return o.Instance == "" }
 

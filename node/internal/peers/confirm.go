@@ -167,6 +167,6 @@ func (p *Instance) verifyReply(now time.Duration, r event.PeerReply) {
 func (p *Instance) acceptBetterMaster(now time.Duration) {
 	if c := &p.better; c.owns && c.pinged && now-c.asked <= p.Interval {
 		p.view.cancel(&p.open[VerifyMaster])
-		p.report(BetterMaster{c.addr, c.priority, c.evidence()})
+		p.report(BetterMaster{c.addr, c.priority, c.evidence(), vrrp.CaseUnheard})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorate/node/internal/event"
+	"quorate/vrrp"
 )
 
 // Finding is a fact about a virtual router that adverts alone do not show. Evidence fields say, for
@@ -44,6 +45,7 @@ type BetterMaster struct {
 	Master   netip.Addr
 	Priority uint8
 	Evidence string
+	Case     vrrp.Case
 }
 
 // LeaseRequested says that a member would be master if it had this director's lease.

@@ -28,7 +28,7 @@ func Decide(in *Input) Decision {
 	drained := d.Override != nil && d.Override.Drains()
 	if drained {
 		limits.Resign = d.Override.String()
-		if d.Override.Barred {
+		if limits.Barred = d.Override.Kind() == event.OverrideBarred; limits.Barred {
 			limits.Forbid = limits.Resign
 		}
 	}
@@ -107,7 +107,7 @@ func (in *Input) override() *event.VIPOrder {
 			break
 		}
 		named := o.Instance == in.Settings.Name || slices.Contains(in.Settings.Group, o.Instance)
-		if named && (o.Relieves == "" || found == nil) {
+		if named && (o.Kind() != event.OverrideForced || found == nil) {
 			found = o
 		}
 	}
@@ -128,7 +128,7 @@ func (in *Input) priority(base uint8, o *event.VIPOrder) vrrp.Evaluation {
 		return p
 	case o != nil:
 		why = o.String()
-	case ended != nil && ended.Relieves != "":
+	case ended != nil && ended.Kind() == event.OverrideForced:
 		why = ended.Relieves + " responds again"
 	case ended != nil:
 		why = "no longer " + ended.String()
@@ -142,7 +142,7 @@ func (in *Input) priority(base uint8, o *event.VIPOrder) vrrp.Evaluation {
 
 // claim begins a failover or a forced takeover. It ignores nopreempt, but still waits for a lease.
 func claim(o *event.VIPOrder) vrrp.Directive {
-	if o.Relieves != "" {
+	if o.Kind() == event.OverrideForced {
 		return vrrp.Claim{Reason: vrrp.ReasonCutOff, Detail: o.String()}
 	}
 	return vrrp.Claim{Reason: vrrp.ReasonOrder, Detail: o.String()}
@@ -172,7 +172,7 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 			return vrrp.ExtendTimer{Master: f.Sender, Evidence: f.Evidence}
 		}
 	case peers.BetterMaster:
-		return vrrp.YieldTo{Master: f.Master, Priority: f.Priority, Evidence: f.Evidence}
+		return vrrp.YieldTo{Master: f.Master, Priority: f.Priority, Evidence: f.Evidence, Case: f.Case}
 	case peers.LeaseRequested:
 		// At equal priority the holder stays, and the other director follows its next advert.
 		if in.Settings.Leased && f.Priority > in.Router.Priority {

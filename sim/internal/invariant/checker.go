@@ -2,6 +2,7 @@ package invariant
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -23,6 +24,7 @@ type Checker struct {
 	conns  connState
 
 	violations [sticky + 1]int // by the number of the invariant
+	apart      int             // times that two hosts held a VIP without hearing each other
 }
 
 // New returns a checker for a world's hosts.
@@ -47,6 +49,14 @@ const (
 func (j *Checker) violate(invariant int, format string, args ...any) {
 	j.violations[invariant]++
 	j.world.Note("", journal.Violation, fmt.Sprintf("S%d VIOLATED: ", invariant)+fmt.Sprintf(format, args...))
+}
+
+// OwnerCoverage counts the split brains so far.
+func (j *Checker) OwnerCoverage() map[string]int {
+	n := map[string]int{"split brain between owners that cannot reach each other": j.apart,
+		"split brain longer than the master-down interval": j.violations[exclusive]}
+	maps.DeleteFunc(n, func(_ string, count int) bool { return count == 0 })
+	return n
 }
 
 // Report is the result of some checks.

@@ -231,6 +231,7 @@ func (j *Checker) trackPair(vip netip.Addr, a, b *Host) {
 	p.gen++
 	if !connected {
 		p.logged = true
+		j.apart++
 		j.world.Note("", journal.Owners,
 			fmt.Sprintf("%v is held by both %s and %s, which have no two-way VRRP connectivity: outside S1",
 				vip, a.Name(), b.Name()))

@@ -51,6 +51,7 @@ const (
 	Refused          // the host answered that the port is closed
 	TimedOut
 	NoSource // Dialer.Source is not on this host
+	NoServer // the virtual server has no real server
 )
 
 var refused = Result{Detail: "connection refused", Cause: Refused}
@@ -228,7 +229,7 @@ func (k *Kernel) inputRefused(message []byte, from netip.Addr) {
 		return
 	}
 	if d := k.dials[src]; d != nil && d.Remote == dst && !d.streaming() {
-		d.Close(Result{Detail: fmt.Sprintf("%v has no real server", from)})
+		d.Close(Result{Detail: fmt.Sprintf("%v has no real server", from), Cause: NoServer})
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"quorate/node"
 	"quorate/sim/internal/journal"
 	"quorate/sim/internal/timeline"
+	"quorate/sim/scenario"
+	"quorate/sim/wire"
 	"quorate/vrrp"
 )
 
@@ -125,7 +127,7 @@ func (c comparison) unheardMaster(k cost) int64 {
 	var directors []string
 	for _, e := range c.ours.Journal {
 		unheard := e.Entry.Reason == vrrp.ReasonMute.String() ||
-			strings.HasSuffix(e.Entry.Detail, "its adverts do not reach this host")
+			e.Entry.Facts.Case == vrrp.CaseUnheard
 		if e.Kind == journal.Report && e.Entry.From == vrrp.Master.String() && unheard && !slices.Contains(directors, e.Host) {
 			directors = append(directors, e.Host)
 		}
@@ -150,9 +152,8 @@ func (c comparison) blockedPings(k cost) (n int64) {
 		return 0
 	}
 	for _, f := range c.ours.Faults {
-		_, protocols, _ := strings.Cut(f.Text, "proto=")
-		if _, moved := c.ours.fastTakeoverAfter(f.At); moved && strings.HasPrefix(f.Text, "cut ") &&
-			strings.Contains(protocols, "icmp") && !strings.Contains(protocols, "vrrp") {
+		cut, _ := f.Args.(scenario.Cut)
+		if _, moved := c.ours.fastTakeoverAfter(f.At); moved && cut.Proto&(wire.ClassICMP|wire.ClassVRRP) == wire.ClassICMP {
 			n += 2
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/console"
+	"quorate/internal/released"
 	"quorate/internal/textfile"
 	"quorate/internal/userfile"
 )
@@ -92,7 +93,7 @@ func registerSecret(ctx context.Context, c *cli.Session, cl *api.Client, req api
 	}
 	req.Secret = hex.EncodeToString(tok.Secret[:])
 	t, err := cl.CreateToken(ctx, req)
-	if err != nil && strings.Contains(err.Error(), `unknown field "secret"`) {
+	if released.LacksField(err, "secret") {
 		return api.Errorf(api.CodeConflict, "the running clusterd is too old for join secrets").
 			WithHint("upgrade it, or use a token: clusterctl member add")
 	}

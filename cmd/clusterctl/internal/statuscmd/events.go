@@ -156,7 +156,7 @@ func entryText(e node.Entry) string {
 	if e.From != "" && e.Event.Subject() != "route" {
 		return e.From + " -> " + e.To + ", " + e.Reason + cli.Suffix(e.Detail)
 	}
-	return e.Detail
+	return e.WithTodo()
 }
 
 func Audit(c *cli.Session) *cobra.Command {

@@ -14,11 +14,23 @@ import (
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/takeover"
 	"quorate/internal/console"
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
-// maxProblems limits the problems on a terminal. A file gets all.
-const maxProblems = 15
+// An answer fits a screen of this size.
+const screenLines, screenColumns = 24, 80
+
+// fit draws with as many of n items as leave the output within a number of lines.
+func fit(w io.Writer, lines, n int, draw func(w io.Writer, n int)) {
+	for n = min(n, lines); n > 1; n-- {
+		var b strings.Builder
+		if draw(console.Wrapped(&b, screenColumns), n); strings.Count(b.String(), "\n") <= lines {
+			break
+		}
+	}
+	draw(w, n)
+}
 
 // view holds the options for printing a status.
 type view struct {
@@ -31,7 +43,9 @@ func verdictLine(s *health.Status) string {
 	v := string(s.Verdict)
 	if problems := health.Grouped(s.Problems); s.Verdict != health.Healthy && len(problems) > 0 {
 		v += ": " + problems[0].Text
-		problems = slices.DeleteFunc(problems, func(p health.Problem) bool { return p.Verdict == health.Healthy })
+		problems = slices.DeleteFunc(problems, func(p health.Problem) bool {
+			return p.Verdict == health.Healthy || p.ExplainedBy != ""
+		})
 		if n := len(problems) - 1; n > 0 {
 			v += " (and " + api.Plural(n, "more problem") + ")"
 		}
@@ -103,25 +117,39 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 	if len(s.Problems) > 0 {
 		console.Say(w, "\n")
 	}
-	problems, more := health.Grouped(s.Problems), 0
-	if v.relative && len(problems) > maxProblems { // the worst come first
-		problems, more = problems[:maxProblems], len(problems)-maxProblems
+	problems := health.Grouped(s.Problems)
+	if !v.relative {
+		v.problems(w, problems, len(problems))
+		return
 	}
-	for _, p := range problems {
-		todo := ""
+	fit(w, screenLines-2, len(problems), func(w io.Writer, n int) { v.problems(w, problems, n) })
+}
+
+// problems prints the first n problems. A terminal gets only the titles of their consequences.
+func (v view) problems(w io.Writer, list []health.Problem, n int) {
+	for k := 0; k < len(list); k++ {
+		if n--; n < 0 {
+			console.Say(w, "and %d more   -> clusterctl status | less\n", len(list)-k)
+			return
+		}
+		p, todo := list[k], ""
 		if p.Todo != "" {
 			todo = "   -> " + p.Todo
 		}
-		mark := "!"
-		if p.Verdict == health.Critical {
-			mark = "!!"
-		} else if p.Verdict == health.Healthy {
-			mark = "-"
+		mark := map[health.Verdict]string{health.Healthy: "-", health.Degraded: "!", health.Critical: "!!"}[p.Verdict]
+		if p.ExplainedBy != "" {
+			mark = "  " + mark
 		}
 		console.Say(w, "%s\n", v.paint(p.Verdict, mark+" "+console.Clean(p.Text)+console.Clean(todo)))
-	}
-	if more > 0 {
-		console.Say(w, "and %d more   -> clusterctl status | less\n", more)
+		var titles []string
+		for ; v.relative && k+1 < len(list) && list[k+1].ExplainedBy != ""; k++ {
+			if title := problem.Lookup(list[k+1].Code).Title; !slices.Contains(titles, title) {
+				titles = append(titles, title)
+			}
+		}
+		if len(titles) > 0 {
+			console.Hanging(w, "  related: ", console.Clean(strings.Join(titles, "; ")))
+		}
 	}
 }
 
@@ -169,10 +197,10 @@ func (v view) vips(w io.Writer, s *health.Status) {
 		for _, c := range x.Next {
 			if drained[c.Node] && c.State == "BACKUP" {
 				next = append(next, c.Node+" drained")
-			} else if c.State == "BACKUP" {
+			} else if c.State == "BACKUP" && c.Unfit == "" {
 				next = append(next, fmt.Sprintf("%s (%d)", c.Node, c.Priority))
 			} else {
-				next = append(next, fmt.Sprintf("%s !%s", c.Node, c.State))
+				next = append(next, fmt.Sprintf("%s !%s", c.Node, cmp.Or(string(c.Unfit), c.State)))
 			}
 		}
 		why := x.Reason
@@ -181,7 +209,7 @@ func (v view) vips(w io.Writer, s *health.Status) {
 		}
 		console.Say(tw, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", cmp.Or(console.Clean(x.VIP), "-"),
 			shellescape.Quote(console.Clean(x.Instance)), x.VRID, owner, v.since(x.Since, s.Time),
-			cmp.Or(strings.Join(next, "  "), "-"), cmp.Or(console.Clean(why), "-"))
+			cmp.Or(strings.Join(next, "  "), "-"), console.Clean(cmp.Or(x.Because, why, "-")))
 	}
 	_ = tw.Flush()
 	if more > 0 {

@@ -3,9 +3,11 @@ package statuscmd
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
 	"quorate/api"
@@ -30,7 +32,8 @@ For a service (such as 192.0.2.80:443, or the name of its group), explain the
 last loss of service quorum or, if there was none, the last real server failure.
 For a VIP that is announced by BGP, explain each director's route.
 
-Related events on one director share a number, which the log shows as cause=N.`,
+Related events on one director share a number, which the log shows as cause=N.
+The list of events is cut to fit 24 lines, unless you set --before.`,
 		ValidArgsFunction: c.CompleteArg(cli.InstanceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
@@ -42,7 +45,13 @@ Related events on one director share a number, which the log shows as cause=N.`,
 				}
 				return err
 			}
-			return c.Print(s, func(w io.Writer) { showStory(w, s) })
+			return c.Print(s, func(w io.Writer) {
+				if cmd.Flags().Changed("before") {
+					showAll(w, s, len(s.Before)+len(s.Same))
+				} else {
+					showStory(w, s)
+				}
+			})
 		},
 	}
 	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
@@ -52,20 +61,26 @@ Related events on one director share a number, which the log shows as cause=N.`,
 	return cmd
 }
 
+// showStory leaves out as many events as it takes to keep the answer on the screen.
 func showStory(w io.Writer, s *why.Story) {
+	fit(w, screenLines-1, len(s.Before)+len(s.Same), func(w io.Writer, n int) { showAll(w, s, n) })
+}
+
+// showAll prints a story with at most so many rows of events.
+func showAll(w io.Writer, s *why.Story, rows int) {
 	switch {
 	case s.Route == nil:
-		showTransition(w, s)
+		showTransition(w, s, rows)
 	case s.OnlyRoutes():
 		showRouteStory(w, s)
 	default:
-		showTransition(w, s)
+		showTransition(w, s, rows)
 		console.Say(w, "\n")
 		showRouteStory(w, s)
 	}
 }
 
-func showTransition(w io.Writer, s *why.Story) {
+func showTransition(w io.Writer, s *why.Story, rows int) {
 	t := s.Transition
 	at := t.Time.UTC().Format("2006-01-02 15:04:05.000 UTC")
 	switch {
@@ -78,7 +93,7 @@ func showTransition(w io.Writer, s *why.Story) {
 		}
 		console.Say(w, "%s %s on %s at %s, %s\nbecause     %s\n", console.Name(t.Instance), what, t.Node, at,
 			until, console.Clean(s.Because))
-		showEvidence(w, s)
+		showEvidence(w, s, rows)
 		return
 	case t.To == "MASTER" && s.From == t.Node:
 		console.Say(w, "%s became MASTER again on %s at %s\n", console.Name(t.Instance), t.Node, at)
@@ -113,10 +128,10 @@ func showTransition(w io.Writer, s *why.Story) {
 		console.Say(w, "earlier     moved from %s to %s at %s (%s)\n", u.From, u.Transition.Node,
 			u.Transition.Time.UTC().Format("15:04:05.000"), console.Clean(u.Because))
 	}
-	showEvidence(w, s)
+	showEvidence(w, s, rows)
 }
 
-func showEvidence(w io.Writer, s *why.Story) {
+func showEvidence(w io.Writer, s *why.Story, rows int) {
 	for _, part := range []struct {
 		title string
 		list  []string
@@ -133,19 +148,51 @@ func showEvidence(w io.Writer, s *why.Story) {
 	if t := s.Transition; t.Trigger != "" {
 		console.Say(w, "trigger     %s (cause ID %d)\n", console.Clean(t.Trigger), t.Cause)
 	}
-	for _, part := range []struct {
-		title string
-		list  []node.Entry
-	}{{"preceding events", s.Before}, {"events with the same cause", s.Same}} {
-		if len(part.list) == 0 {
-			continue
-		}
-		console.Say(w, "\n%s:\n", part.title)
-		tw := console.Table(w)
-		for _, e := range part.list {
-			console.Say(tw, "  %s\t%s\t%d\t%s\t%s\t%s\n", e.Time.UTC().Format("15:04:05.000"), e.Node,
-				e.Cause, console.Name(e.Instance), e.Event, console.Clean(entryText(e)))
-		}
-		_ = tw.Flush()
+	before, same := fold(s.Before), fold(s.Same)
+	omitted := max(0, len(before)+len(same)-rows)
+	same = same[:min(len(same), max(rows-len(before), (rows+1)/2))]
+	before = before[max(0, len(before)-(rows-len(same))):]
+	showEvents(w, "preceding events", before)
+	showEvents(w, "events with the same cause", same)
+	if omitted > 0 {
+		console.Say(w, "and %d more; to list all: clusterctl why %s --before 10s\n", omitted,
+			shellescape.Quote(console.Clean(s.Transition.Instance)))
 	}
+}
+
+// repeated is the last of several entries that say the same.
+type repeated struct {
+	node.Entry
+	times int
+}
+
+func fold(list []node.Entry) (out []repeated) {
+	for _, e := range list {
+		times := 1
+		if at := slices.IndexFunc(out, func(o repeated) bool {
+			return o.Node == e.Node && o.Event == e.Event && o.Instance == e.Instance && entryText(o.Entry) == entryText(e)
+		}); at >= 0 {
+			times += out[at].times
+			out = slices.Delete(out, at, at+1)
+		}
+		out = append(out, repeated{e, times})
+	}
+	return out
+}
+
+func showEvents(w io.Writer, title string, list []repeated) {
+	if len(list) == 0 {
+		return
+	}
+	console.Say(w, "\n%s:\n", title)
+	tw := console.Table(w)
+	for _, e := range list {
+		text := entryText(e.Entry)
+		if e.times > 1 {
+			text += fmt.Sprintf(" (%d times)", e.times)
+		}
+		console.Say(tw, "  %s\t%s\t%d\t%s\t%s\t%s\n", e.Time.UTC().Format("15:04:05.000"), e.Node,
+			e.Cause, console.Name(e.Instance), e.Event, console.Clean(text))
+	}
+	_ = tw.Flush()
 }

@@ -23,7 +23,7 @@ type SendTracker struct {
 func (s *SendTracker) Record(a node.SendAdvert, err error) {
 	vrid, _, _ := a.Packet.VRID()
 	of := node.Mute{Interface: a.Interface, VRID: vrid, IPv6: a.Packet.Src.Is6()}
-	same := func(m node.Mute) bool { m.Why = ""; return m == of }
+	same := func(m node.Mute) bool { m.Why, m.Blocked = "", false; return m == of }
 	switch {
 	case err == nil:
 		s.sent = of
@@ -32,7 +32,7 @@ func (s *SendTracker) Record(a node.SendAdvert, err error) {
 		}
 	case s.sent == of, Transient(err), slices.ContainsFunc(s.unsent, same):
 	default:
-		of.Why = whyUnsent(err)
+		of.Why, of.Blocked = whyUnsent(err), errors.Is(err, os.ErrPermission)
 		s.unsent = append(s.unsent, of)
 	}
 	if err == nil && len(s.mute) > 0 && slices.Contains(s.mute, of) {
@@ -51,7 +51,7 @@ func (s *SendTracker) Events() []node.Event {
 	for _, m := range s.unsent {
 		out = append(out, m)
 		if m.Why != "" {
-			if m.Why = ""; !slices.Contains(s.mute, m) {
+			if m.Why, m.Blocked = "", false; !slices.Contains(s.mute, m) {
 				s.mute = append(s.mute, m)
 			}
 		}

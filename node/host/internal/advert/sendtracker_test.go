@@ -25,11 +25,11 @@ func TestMute(t *testing.T) {
 		{nil, unix.EPERM, "[]"},
 		{unix.ENOBUFS, unix.ENOBUFS, "[]"},
 		{unix.EPERM, unix.EPERM,
-			"[{eth0 51 false a packet filter drops the adverts (operation not permitted)}]"},
+			"[{eth0 51 false a packet filter drops the adverts (operation not permitted) true}]"},
 		{unix.EPERM, unix.EPERM, // another configuration may run by now
-			"[{eth0 51 false a packet filter drops the adverts (operation not permitted)}]"},
-		{unix.ENETUNREACH, unix.EPERM, "[{eth0 51 false network is unreachable}]"},
-		{unix.EPERM, nil, "[{eth0 51 false }]"},
+			"[{eth0 51 false a packet filter drops the adverts (operation not permitted) true}]"},
+		{unix.ENETUNREACH, unix.EPERM, "[{eth0 51 false network is unreachable false}]"},
+		{unix.EPERM, nil, "[{eth0 51 false  false}]"},
 		{nil, nil, "[]"},
 	} {
 		for k, err := range []error{step.one, step.two} {

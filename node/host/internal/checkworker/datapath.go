@@ -13,6 +13,7 @@ import (
 	"quorate/node/host/internal/query"
 	"quorate/node/host/internal/synprobe"
 	"quorate/node/internal/pathcheck"
+	"quorate/vrrp"
 )
 
 const (
@@ -115,7 +116,7 @@ func (w *worker) examinePath(cfg *config.Config) {
 		}
 		d.findings = nil
 		for _, f := range found[:min(len(found), maxFindings)] {
-			d.findings = append(d.findings, node.Condition{Kind: node.EventPathFinding, Text: f.Found,
+			d.findings = append(d.findings, node.Condition{Kind: node.EventPathFinding, Case: vrrp.Case(f.Check), Text: f.Found,
 				Todo: "clusterctl doctor shows the fix", SinceAt: began})
 		}
 	})

@@ -121,7 +121,8 @@ func attempt(ctx context.Context, scripts *notify.Scripts, p *scriptpolicy.Polic
 		}
 	}
 	if err != nil {
-		return checker.Result{OK: true, Skipped: true, Silent: true, Detail: scriptpolicy.WithRemedy(err).Error()}
+		return checker.Result{OK: true, Skipped: true, Silent: true, Detail: scriptpolicy.WithRemedy(err).Error(),
+			Refusal: checker.RefusalOf(err)}
 	}
 	return probe.Run(ctx, probe.Host{Run: scripts.Run}, c)
 }

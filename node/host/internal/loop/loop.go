@@ -217,6 +217,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	if err := l.handler.Start(bg, &wg); err != nil {
 		return err
 	}
+	death, died := supervisor.PredecessorDied(l.cfg.Name) // before Crashes forgets the count
 	if l.observed {
 		l.cfg.Conn.Drain()
 		if err := l.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindHello, Worker: l.cfg.Name,
@@ -231,8 +232,8 @@ func (l *Loop) Run(ctx context.Context) error {
 	}
 	go l.loader.run(bg) // not awaited: it may hang on a disk
 
-	if e, ok := supervisor.PredecessorDied(l.cfg.Name); ok {
-		l.report.Event(e)
+	if died {
+		l.report.Event(death)
 	}
 	if err := l.begin(); err != nil {
 		close(l.ended)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"quorate/checker"
 	"quorate/config"
 	"quorate/internal/scriptpolicy"
 	"quorate/node"
@@ -32,7 +33,7 @@ func (l *Loop) ServeSNMP(s *SNMP, g *config.Global, wanted bool, view func(conte
 			Todo: "start snmpd with the line \"master agentx\" in snmpd.conf; clusterd then reconnects " +
 				"automatically"}
 		if err != nil {
-			c.Text, c.Todo = err.Error(), cmp.Or(node.PolicyLine(err.Error()), c.Todo)
+			c.Text, c.Todo = err.Error(), cmp.Or(checker.RefusalOf(err).Remedy(), c.Todo)
 		}
 		l.report.SetCondition("SNMP", c)
 	}

@@ -20,12 +20,9 @@ func details(e node.Entry) (before, after []string) {
 		}
 		after = append(after, "setting VIPs.")
 	case node.EventVRRPBackup:
-		var theirs, ours int
-		var from string
-		n, _ := fmt.Sscanf(e.Detail, "this host (priority %d) received priority %d from %s", &ours, &theirs, &from)
-		if n == 3 && e.Reason == "higher-priority" {
+		if f := e.Facts; e.Reason == "higher-priority" && f.Theirs > f.Ours {
 			before = append(before,
-				fmt.Sprintf("Master received advert from %s with higher priority %d, ours %d", from, theirs, ours))
+				fmt.Sprintf("Master received advert from %v with higher priority %d, ours %d", f.Peer, f.Theirs, f.Ours))
 		}
 	case node.EventVRRPFault, node.EventVRRPStop:
 		if e.From == "MASTER" {
@@ -52,10 +49,7 @@ func message(e node.Entry) string {
 	case node.EventVRRPStop:
 		return in + "Entering STOP STATE"
 	case node.EventVRRPPriority:
-		var from, to int
-		if n, _ := fmt.Sscanf(e.Detail, "%d -> %d", &from, &to); n == 2 {
-			return in + fmt.Sprintf("Changing effective priority from %d to %d", from, to)
-		}
+		return in + fmt.Sprintf("Changing effective priority from %d to %d", e.Facts.Theirs, e.Facts.Ours)
 	case node.EventVRRPGroup:
 		return "VRRP_Group(" + e.Instance + ") Syncing instances to " + e.To + " state"
 	case node.EventScriptUp:

@@ -29,7 +29,7 @@ func (r *Reporter) ScriptResult(v notify.Notified) {
 		entry.Event, entry.Warn = node.EventNotifyFailed, true
 		r.keep(key, node.Condition{Kind: entry.Event, Subject: v.Instance,
 			Text: fmt.Sprintf("the notify script %s for %s failed: %s", v.Script, v.State, v.Detail),
-			Todo: cmp.Or(node.PolicyLine(v.Detail), "fix the script") + ". clusterd does not retry the " +
+			Todo: cmp.Or(v.Refusal.Remedy(), "fix the script") + ". clusterd does not retry the " +
 				"script; if it is still needed, run it by hand"})
 	}
 	r.Event(entry)

@@ -14,6 +14,7 @@ import (
 	"quorate/node/host/clock"
 	"quorate/node/host/notify"
 	"quorate/node/host/supervisor"
+	"quorate/vrrp"
 )
 
 // Reporter logs a worker's events, forwards them to the cluster worker, and keeps the host's open
@@ -43,10 +44,11 @@ func (r *Reporter) Event(e node.Entry) {
 	if e.Warn {
 		level = slog.LevelWarn
 	}
-	attrs := []any{slog.String("event", string(e.Event))}
+	attrs, logged := []any{slog.String("event", string(e.Event))}, e
+	logged.Detail = e.WithTodo()
 	for _, a := range []struct{ key, value string }{
 		{"instance", e.Instance}, {"from", e.From}, {"to", e.To}, {"reason", e.Reason},
-		{"detail", e.Detail}, {"trigger", e.Trigger},
+		{"detail", logged.Detail}, {"trigger", e.Trigger},
 	} {
 		if a.value != "" {
 			attrs = append(attrs, slog.String(a.key, a.value))
@@ -62,7 +64,7 @@ func (r *Reporter) Event(e node.Entry) {
 	for _, line := range before {
 		r.log.Debug("(" + e.Instance + ") " + line)
 	}
-	r.log.Log(context.Background(), level, message(e), attrs...)
+	r.log.Log(context.Background(), level, message(logged), attrs...)
 	for _, line := range after {
 		r.log.Debug("(" + e.Instance + ") " + line)
 	}
@@ -98,7 +100,7 @@ func (r *Reporter) SetCondition(key string, c node.Condition) {
 
 // keep records a condition without reporting it.
 func (r *Reporter) keep(key string, c node.Condition) {
-	c.SinceAt = clock.Instant()
+	c.Case, c.SinceAt = vrrp.Case(key), clock.Instant()
 	if was, known := r.open[key]; known {
 		c.SinceAt = was.SinceAt
 	}
@@ -134,10 +136,8 @@ func (r *Reporter) Track(now []node.Condition) {
 			if d := (clock.Instant() - c.SinceAt).Round(time.Second); d > time.Second {
 				detail = fmt.Sprintf("%s (ongoing for %v)", detail, d)
 			}
-			if c.Todo != "" {
-				detail += ". What to do: " + c.Todo
-			}
-			r.Event(node.Entry{Event: c.Kind, Instance: c.Subject, Detail: detail, Warn: true})
+			r.Event(node.Entry{Event: c.Kind, Instance: c.Subject, Detail: detail, Todo: c.Todo, Warn: true,
+				Facts: node.Facts{Facts: vrrp.Facts{Case: c.Case}}})
 		}
 	}
 	for _, c := range r.known {

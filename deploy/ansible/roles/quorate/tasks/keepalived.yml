@@ -17,7 +17,8 @@
     _quorate_stop: |
       set -e
       systemctl disable keepalived
-      {% if 'disable --now keepalived' not in _quorate_election_result.stdout %}
+      {% if 'stop' not in (_quorate_election_result.stdout | from_json).problems | selectattr('case', 'defined')
+            | selectattr('code', 'eq', 'vrrp.other-daemon') | map(attribute='case') | list %}
       if systemctl --quiet is-active keepalived; then
         systemctl kill -s STOP keepalived
         systemctl kill -s KILL keepalived

@@ -6,30 +6,55 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"syscall"
 
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
+	"quorate/internal/problem"
+	"quorate/internal/released"
 	"quorate/node"
 )
+
+// unreachable returns the problem of a member that does not answer.
+func (s *Status) unreachable(r Report, reports []Report) Problem {
+	name := r.Member.Name
+	p := Problem{Verdict: Degraded, Code: problem.Unreachable, Subject: name, Director: name,
+		Cause: Cause{Director: name, Peer: s.From}}
+	p.Text, p.Todo = s.Silence(r, reports)
+	switch {
+	case r.Denied, r.Failure == problem.WrongKey, r.Failure == problem.Oversized, r.Failure == problem.NotUpgraded:
+		p.Cause = Cause{} // it answers, but not as a member
+	case r.Failure == problem.NotListening && len(ownedBy(r, reports)) == 0:
+		p.Cause = problem.Because(name, problem.Stopped, problem.Killed, problem.WorkerDied)
+		p.fix(name, "systemctl", "start", "clusterd")
+	case r.Failure == problem.NotListening:
+		p.Cause = problem.Because(name, problem.Stopped, problem.Killed, problem.WorkerDied, problem.Firewall)
+	case r.Echo == EchoAnswered:
+		p.Cause.Reasons = []problem.Reason{problem.Stalled, problem.Firewall}
+		p.fix(name, "systemctl", "restart", "clusterd")
+	default:
+		p.Cause.Reasons = []problem.Reason{problem.HostDown, problem.LinkDown, problem.Partition, problem.Stalled,
+			problem.Firewall}
+	}
+	if r.Shut(reports) && r.Reached == "" && !s.alone(reports) {
+		p.Verdict = Critical
+	}
+	return p
+}
 
 // Silence says why a member does not answer, as far as that is known here, and what to do. Only an
 // owner sends adverts: of others nothing is heard anyhow.
 func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	name, addr, host := r.Member.Name, r.Member.Address, api.HostOf(r.Member).String()
-	err := strings.TrimPrefix(r.Err, name+" at "+addr)
-	err = strings.TrimPrefix(strings.TrimLeft(err, ": "), "does not answer: ")
-	if text = fmt.Sprintf("%s does not answer: %s", name, err); err == "has not answered in time" {
+	failure := cmp.Or(r.Failure, released.Failure(r.Err))
+	switch failure {
+	case problem.TimedOut:
 		text = fmt.Sprintf("%s does not answer at %s", name, addr)
-	}
-	is := func(list ...syscall.Errno) bool {
-		return slices.ContainsFunc(list, func(e syscall.Errno) bool {
-			return strings.Contains(err, e.Error())
-		})
-	}
-	if is(syscall.ECONNREFUSED) {
+	case problem.NotListening:
 		text = fmt.Sprintf("%s does not answer: nothing listens at %s", name, addr)
+	default:
+		err := strings.TrimLeft(strings.TrimPrefix(r.Err, name+" at "+addr), ": ")
+		text = name + " does not answer: " + strings.TrimPrefix(err, "does not answer: ")
 	}
 	service := fmt.Sprintf("on %s: systemctl status clusterd", name)
 	inbound := checkFirewall(name) + "; if no rule drops the traffic, check that host's cable and switch port"
@@ -40,12 +65,12 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		heard = "; it was reachable a moment ago, so it is busy or has just failed"
 	}
 	if taken := takenFrom(r, reports); len(taken) > 0 {
-		heard += fmt.Sprintf(". It was the previous owner of %s. If it is running, it may still hold the "+
-			"VIPs (split brain)",
+		heard += fmt.Sprintf(". It was the previous owner of %s. If it is running but cut off, it may "+
+			"still hold the VIPs",
 			strings.Join(taken, ", "))
 	}
 	switch {
-	case strings.HasPrefix(r.Err, name+api.TooMuch):
+	case failure == problem.Oversized:
 		return r.Err, api.Intruded(name)
 	case r.GivenUp != "":
 		s.split = fmt.Sprintf("%s says: %s", name, r.GivenUp) // one word is no proof
@@ -54,18 +79,18 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			s.From))
 	case r.Denied:
 		return fmt.Sprintf("%s rejects %s as a non-member", name, s.From), service
-	case strings.Contains(r.Err, api.NotUpgraded):
+	case failure == problem.NotUpgraded:
 		return name + " " + api.NotUpgraded + ", so it cannot talk to the upgraded directors",
 			fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", name)
-	case strings.Contains(r.Err, api.WrongKey):
+	case failure == problem.WrongKey:
 		return text, fmt.Sprintf("that host cannot prove that it is %[1]s. If %[1]s was reinstalled or "+
 			"lost its state directory, its key is gone: run clusterctl member replace %[1]s. Otherwise, "+
 			"another host has taken its IP address. To find that host: ip neigh show %[2]v",
 			shellescape.Quote(name), host)
-	case is(noWay...):
+	case failure == problem.NoRouteHere:
 		return text + fmt.Sprintf("; %s has no route to it", s.From),
 			fmt.Sprintf("on %s, check the route and the addresses: ip route get %v; ip -br addr", s.From, host)
-	case r.Next != "" && !is(syscall.ECONNREFUSED):
+	case r.Next != "" && failure != problem.NotListening:
 		return text + fmt.Sprintf(". It is being moved to the address %s, which is not configured on "+
 				"its host yet", r.Next),
 			fmt.Sprintf("on %s: add the new address to an interface, and check with ip -br addr", name)
@@ -78,7 +103,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			"have taken over %s", strings.Join(relieved, ", ")), inbound
 	case len(owned) > 0:
 		text += fmt.Sprintf("; it was last seen advertising as the owner of %s", strings.Join(owned, ", "))
-		if is(syscall.ECONNREFUSED) {
+		if failure == problem.NotListening {
 			return text, fmt.Sprintf("on %s: journalctl -u clusterd; if clusterd is running, look for a "+
 				"firewall rule that rejects TCP %s", name, addr)
 		}
@@ -111,9 +136,10 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		}
 		return text, fmt.Sprintf("on %s, run clusterctl doctor to check for a closed port or a wrong MTU. "+
 			"If it finds nothing, run journalctl -u clusterd", name)
-	case is(syscall.ECONNREFUSED):
-		return text, service // the host lives
-	case is(syscall.EHOSTUNREACH):
+	case failure == problem.NotListening:
+		return text, "on " + name + ": systemctl start clusterd; if it was not stopped on purpose, run " +
+			"systemctl status clusterd first"
+	case failure == problem.NoHost:
 		return text + heard,
 			fmt.Sprintf("check that the host is powered on, is connected and still has the address %s, "+
 				"then check the firewalls. If the host is permanently lost, see clusterctl "+
@@ -186,42 +212,6 @@ func (r Report) Elsewhere(asking Report, reports []Report) (list []netip.Addr) {
 	return list
 }
 
-// mergeShut tells the same of the member that was asked: it cannot know whether the others are
-// dead, or whether it is deaf itself.
-func (s *Status) mergeShut(reports []Report) {
-	if !s.alone(reports) {
-		return
-	}
-	var owns []string
-	v, nor := Degraded, ""
-	for _, r := range reports {
-		if r.Member.Name == s.From && r.Status != nil && r.Status.Electing() {
-			for _, in := range r.Status.Instances {
-				if in.State == "MASTER" {
-					owns = append(owns, in.Name)
-				}
-			}
-			if c := r.Status.Counts; c.Here.Dead+c.Anywhere.Dead > 0 &&
-				c.Here.Dead+c.Anywhere.Dead == c.Here.Services+c.Anywhere.Services {
-				v, nor = Critical, ", and neither does any real server"
-			}
-		}
-	}
-	if fault := s.ownFault(reports); fault != "" && len(owns) > 0 {
-		s.note(Critical, s.From,
-			fmt.Sprintf("%s. %s probably has a network or firewall fault, so clients may not reach the "+
-				"VIPs of %s",
-				fault, s.From, strings.Join(owns, ", ")), s.ownRemedy(reports))
-	} else if len(owns) > 0 {
-		s.note(v, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either they are "+
-			"all down, or the firewall on %s drops all incoming traffic. If the firewall is the cause, "+
-			"clients cannot reach the VIPs of %s", s.From, nor, s.From, strings.Join(owns, ", ")),
-			fmt.Sprintf("ping %s from a client; if there is no reply, %s",
-				api.HostOf(reports[slices.IndexFunc(reports,
-					func(r Report) bool { return r.Member.Name == s.From })].Member), checkFirewall(s.From)))
-	}
-}
-
 // mergeUnreached tells of a member that reaches the others and is not reached by them: asked itself
 // it would find nothing wrong.
 func (s *Status) mergeUnreached(reports []Report) {
@@ -237,12 +227,12 @@ func (s *Status) mergeUnreached(reports []Report) {
 			}
 		}
 		if len(by) > 0 {
-			s.note(Degraded, r.Member.Name,
+			s.note(Degraded, problem.Unreached, r.Member.Name,
 				fmt.Sprintf("%s: %s cannot reach this member at %s; pushes and queries may fail", r.Member.Name,
 					strings.Join(by, ", "), r.Member.Address),
 				fmt.Sprintf("on %s, run clusterctl doctor to check for a firewall rule or a duplicate IP "+
 					"address. Also allow TCP %s on any firewall between the members",
-					r.Member.Name, r.Member.Address))
+					r.Member.Name, r.Member.Address)).of(r.Member.Name)
 		}
 	}
 }
@@ -275,17 +265,12 @@ func ownedBy(m Report, reports []Report) (names []string) {
 // takenFrom returns the instances that another director took over when the adverts of m stopped. It omits
 // those with "takeover quorum", which m releases when its lease expires.
 func takenFrom(m Report, reports []Report) (names []string) {
-	isSource := func(word string) bool {
-		a, _ := netip.ParseAddr(word)
-		return m.Sends(a.WithZone(""))
-	}
 	for _, r := range reports {
 		if r.Status == nil {
 			continue
 		}
 		for _, in := range r.Status.Instances {
-			if in.State == "MASTER" && in.Reason == "master-down" && !in.Leased &&
-				slices.ContainsFunc(strings.Fields(in.Detail), isSource) {
+			if in.State == "MASTER" && in.Reason == "master-down" && !in.Leased && m.Sends(in.Facts.Peer) {
 				names = append(names, in.Name)
 			}
 		}
@@ -309,138 +294,4 @@ func accused(m Report, reports []Report, of node.EventKind) (names []string) {
 		}
 	}
 	return names
-}
-
-// noWay are errors whose cause is on the host that has them: it lacks the route, or its own
-// address.
-var noWay = []syscall.Errno{syscall.ENETUNREACH, syscall.EADDRNOTAVAIL}
-
-// ownFault is what is wrong with the network of the member that asked, if none of the others
-// answers it.
-func (s *Status) ownFault(reports []Report) string {
-	var link, way string
-	for _, r := range reports {
-		if r.Member.Name != s.From {
-			if r.Status != nil {
-				return ""
-			}
-			for _, e := range noWay {
-				if strings.Contains(r.Err, e.Error()) {
-					way = fmt.Sprintf("%s has no route to %s: %v", s.From, api.HostOf(r.Member), e)
-				}
-			}
-			continue
-		}
-		if r.Status == nil {
-			continue
-		}
-		for _, in := range r.Status.Instances {
-			if in.State == "FAULT" && (in.Reason == "interface-down" || in.Reason == "no-address") {
-				link = s.From + ": " + in.Detail
-			}
-		}
-	}
-	if len(reports) < 2 {
-		return "" // there are no others
-	}
-	if seen := s.seen(reports); link == "" && way == "" && len(seen) > 0 && s.alone(reports) {
-		return fmt.Sprintf("%s receives traffic from %s, but no member answers its pings or status requests",
-			s.From, strings.Join(seen, ", "))
-	}
-	return cmp.Or(link, way)
-}
-
-// ownRemedy is where to look then.
-func (s *Status) ownRemedy(reports []Report) string {
-	if s.alone(reports) && len(s.seen(reports)) > 0 {
-		return checkFirewall(s.From) + "; if no rule drops the traffic, run ip -br link and check the " +
-			"switch port"
-	}
-	return fmt.Sprintf("on %s: ip -br link; ip -br addr", s.From)
-}
-
-// alone says whether nothing that was sent to the member that asked has come in: it is the first
-// suspect then, and knows nothing of the others. One that another host answers is not cut off.
-func (s *Status) alone(reports []Report) bool {
-	self := slices.IndexFunc(reports, func(r Report) bool { return r.Member.Name == s.From })
-	return self >= 0 && len(reports) > 1 && !reports[self].Met.IsValid() && !slices.ContainsFunc(reports, func(r Report) bool {
-		return r.Member.Name != s.From && (r.Status != nil || r.Denied || r.Echo != EchoSilent ||
-			slices.ContainsFunc(r.Elsewhere(reports[self], reports),
-				func(a netip.Addr) bool { return !slices.Contains(reports[self].Mute, a) }))
-	})
-}
-
-// shutOff says whether all others live, and none of them answers the member that asked: then its own
-// port is the first suspect, and not theirs.
-func (s *Status) shutOff(reports []Report) bool {
-	return len(reports) > 2 && !slices.ContainsFunc(reports, func(r Report) bool {
-		return r.Member.Name != s.From && (r.Status != nil || r.Denied || strings.Contains(r.Err, syscall.ECONNREFUSED.Error()) ||
-			r.Echo != EchoAnswered && len(ownedBy(r, reports)) == 0)
-	})
-}
-
-// seen are the other members that live by what the asking one sees on the network.
-func (s *Status) seen(reports []Report) (names []string) {
-	at := slices.IndexFunc(reports,
-		func(r Report) bool { return r.Member.Name == s.From && r.Status != nil })
-	if at < 0 {
-		return nil
-	}
-	known, _ := hosts(reports)
-	for _, r := range reports {
-		if r.Member.Name != s.From && (len(ownedBy(r, reports)) > 0 ||
-			slices.ContainsFunc(reports[at].Status.Conditions, func(c node.Condition) bool {
-				return (c.Kind == node.EventVRRPFiltered || c.Kind == node.EventVRRPClaimed) &&
-					cmp.Or(known[c.Peer], known[c.MAC]) == r.Member.Name
-			})) {
-			names = append(names, r.Member.Name)
-		}
-	}
-	return names
-}
-
-// hears says whether an owner hears the adverts of another one; known: whether that can be told.
-// The monitor repeats what it hears, so that a row which is older than both, or than that, is of
-// the past.
-func hears(r Report, in node.InstanceStatus, other Report,
-	there node.InstanceStatus) (yes, known bool) {
-	if !there.Master.IsValid() || there.Master == in.Master {
-		return false, false
-	}
-	both := there.Since.Add(r.Ahead - other.Ahead) // by its clock
-	if in.Since.After(both) {
-		both = in.Since
-	}
-	for _, h := range r.Status.Heard {
-		if h.Address == there.Master && h.VRID == in.VRID && h.Interface == in.Interface {
-			yes = yes || h.Last.After(both.Add(-releaseSpan)) &&
-				r.Status.Time.Sub(h.Last) < node.HeardEvery*3/2
-		}
-	}
-	return yes, true
-}
-
-// twoOwners tells what two owners hear of each other, and where to look.
-func twoOwners(a, b claim) (text, todo string) {
-	ab, known := hears(a.by, a.in, b.by, b.in) // a hears b
-	ba, too := hears(b.by, b.in, a.by, a.in)
-	if !known || !too {
-		return "they can reach each other over TCP, but VRRP adverts are not getting through",
-			"check firewalls (IP protocol 112, 224.0.0.18), IGMP snooping and VLANs between them; auth_pass and virtual_router_id must agree"
-	}
-	if ab && !ba {
-		a, b = b, a
-	}
-	switch {
-	case ab && ba:
-		return "the adverts reach both hosts, but neither has yielded",
-			"wait a moment for the election. If both stay MASTER, check each host's firewall, and look " +
-				"for rejected adverts with clusterctl vrid list"
-	case ab || ba:
-		return fmt.Sprintf("%s receives adverts from %s, but %s receives none from %s", b.node, a.node, a.node, b.node),
-			fmt.Sprintf("check the path from %s to %s: firewalls (IP protocol 112, 224.0.0.18), IGMP "+
-				"snooping, VLANs and cables", b.node, a.node)
-	}
-	return "neither receives the other's adverts",
-		"check firewalls (IP protocol 112, 224.0.0.18), IGMP snooping and VLANs between them"
 }

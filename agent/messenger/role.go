@@ -1,0 +1,68 @@
+package messenger
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"quorate/agent/fleet"
+	"quorate/api"
+	"quorate/cluster"
+	"quorate/internal/pulse"
+)
+
+// watchRole finds out until ctx ends whether this director is the one to send.
+func (m *Messenger) watchRole(ctx context.Context) {
+	for ctx.Err() == nil {
+		m.say(m.role(ctx))
+		pulse.Sleep(ctx, pulse.Next(roleEvery))
+	}
+}
+
+// role makes this director the sender if it leads the cluster or, if no leader answers for a while, is the
+// first of those that answer it.
+func (m *Messenger) role(ctx context.Context) role {
+	var now cluster.Status
+	if st := m.cfg.Store(); st != nil {
+		now = st.Status()
+	}
+	self, began, away := m.cfg.Fleet.Self().ID, time.Now(), now.Unreached
+	if now.Etcd != nil && m.wanted.Load() { // there are no heartbeats between the members
+		away = m.unreached(ctx)
+	}
+	if now.HasQuorum && now.Leader != 0 && !slices.Contains(away, now.Leader) {
+		if m.led = began; len(away) == 0 {
+			m.whole = began
+			return role{sends: now.Leader == self}
+		}
+		return role{now.Leader == self, time.Since(m.whole)}
+	}
+	if began.Sub(m.led) < leaderless || !m.wanted.Load() || m.cfg.Fleet.Own().Removed != nil {
+		return role{}
+	}
+	if now.Etcd == nil {
+		away = m.unreached(ctx)
+	}
+	first := !slices.ContainsFunc(m.cfg.Fleet.All(), func(o cluster.Member) bool {
+		return o.ID < self && !slices.Contains(away, o.ID)
+	})
+	return role{first, time.Since(m.whole)}
+}
+
+// unreached returns the other members that do not answer a trivial request.
+func (m *Messenger) unreached(ctx context.Context) (ids []uint64) {
+	ctx, cancel := context.WithTimeout(ctx, fleet.StatusBudget)
+	defer cancel()
+	answers := fleet.Ask(ctx, m.cfg.Fleet, func(string) bool { return true },
+		func(context.Context) (bool, error) { return true, nil },
+		func(ctx context.Context, c *api.Client) (bool, error) {
+			_, err := c.Me(ctx)
+			return true, err
+		})
+	for _, o := range m.cfg.Fleet.All() {
+		if slices.ContainsFunc(answers, func(a api.Answer[bool]) bool { return a.Node == o.Name && a.Err != nil }) {
+			ids = append(ids, o.ID)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,141 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/api"
+	"quorate/internal/problem"
+	"quorate/node"
+)
+
+// checkCandidate reports a director that cannot be owner, or whose trackers lower its priority.
+func (s *Status) checkCandidate(l VIPLine, c claim, cs []claim) {
+	fault := c.in.State == "FAULT"
+	if !c.live || !fault && c.in.Lowered == "" || fault && c.in.Reason == "sync-group" {
+		return // another instance of the group has the fault, which is reported there
+	}
+	if stays := whyItStays(c, cs); stays != "" && l.Owner == c.node && c.failingCheck().Name != "" {
+		p := s.note(Critical, problem.OwnerCheck, l.Instance, fmt.Sprintf("%s: a check fails on the owner %s, so "+
+			"clients are probably not served: %s. The VIP stays there because %s", l.Instance, c.node, c.in.Lowered, stays), "")
+		s.blame(p.of(c.node), c, cs)
+		if at := slices.IndexFunc(cs, claim.isSpare); at >= 0 {
+			p.Remedies = nil
+			p.fix("", "clusterctl", "failover", l.Instance, "--to", cs[at].node)
+			p.Todo = "to move the VIP: " + shellescape.QuoteCommand(p.Remedies[0].Command) + "; then " + p.Todo
+		}
+		return
+	}
+	code, text := problem.Fault, "cannot become owner: "+cmp.Or(c.in.Detail, c.in.Reason)
+	if !fault {
+		code, text = problem.Lowered, fmt.Sprintf("has priority %d instead of %d: %s", c.in.Priority, c.in.Best, c.in.Lowered)
+	}
+	best := !slices.ContainsFunc(cs, func(o claim) bool {
+		return o.node != c.node && (o.in.Priority >= max(c.in.Best, c.in.Base) ||
+			o.node == l.Owner && max(o.in.Best, o.in.Base) > max(c.in.Best, c.in.Base))
+	})
+	if best && l.Owner != "" && l.Owner != c.node {
+		text += "; the owner is " + l.Owner
+	}
+	s.blame(s.note(Degraded, code, l.Instance, l.Instance+": "+c.node+" "+text, "").of(c.node), c, cs)
+}
+
+// isSpare reports whether a director could take the VIP, with all its checks passing.
+func (c claim) isSpare() bool {
+	return c.live && c.in.State == "BACKUP" && len(c.in.Failing) == 0 && (c.in.Order == nil || !c.in.Order.Drains())
+}
+
+// whyItStays says why no backup preempts an owner. It returns "" if one is about to.
+func whyItStays(owner claim, cs []claim) string {
+	why := "no other director has a higher priority"
+	for _, c := range cs {
+		switch {
+		case !c.live || c.in.State != "BACKUP" || c.in.Priority <= owner.in.Priority:
+		case c.in.Preempt:
+			return ""
+		default:
+			why = "the instance has nopreempt"
+		}
+	}
+	return why
+}
+
+// failingCheck returns a script, process or service whose failure costs the instance something. A file or an
+// interface with a weight often expresses only a preference.
+func (c claim) failingCheck() node.TrackerStatus {
+	for _, t := range c.by.Status.Trackers {
+		if slices.Contains(c.in.Failing, t.Name) && t.Health == "bad" && t.Kind != "file" && t.Kind != "bfd" {
+			return t
+		}
+	}
+	return node.TrackerStatus{}
+}
+
+// blame gives p the cause and the remedy of a director's fault or lowered priority.
+func (s *Status) blame(p *Problem, c claim, cs []claim) {
+	pushed := s.Generation > 1 && !slices.ContainsFunc(cs,
+		func(o claim) bool { return o.live && o.failingCheck().FailsSince != s.Generation })
+	switch {
+	case c.in.Reason == "no-priority" || c.in.Reason == "not-a-peer":
+		p.Todo = "clusterctl edit"
+	case c.in.Down != "":
+		p.Cause = Cause{Director: c.node, Subject: c.in.Down, Reasons: []problem.Reason{problem.LinkDown}}
+		p.fix(c.node, "ip", "link", "set", c.in.Down, "up")
+		p.Todo = fmt.Sprintf("on %s: ip link set %s up; if it has no carrier, check the cable and the switch port",
+			c.node, shellescape.Quote(c.in.Down))
+	case pushed:
+		p.Cause = Cause{Subject: c.failingCheck().Name, Generation: s.Generation, Reasons: []problem.Reason{problem.Push}}
+		since := fmt.Sprintf("; %s has failed on every director since generation %d was pushed", p.Cause.Subject, s.Generation)
+		p.Text, p.Detail, p.Todo = p.Text+since, p.Detail+since, "clusterctl rollback"
+		p.fix("", "clusterctl", "rollback")
+	case len(c.in.Failing) > 0 && (c.in.Reason == "track-failed" || c.in.State != "FAULT"):
+		p.Cause = Cause{Director: c.node, Subject: c.in.Failing[0], Reasons: []problem.Reason{problem.CheckFailed}}
+		p.Todo = fmt.Sprintf("fix the cause on %s; for the history: clusterctl events %s", c.node,
+			shellescape.Quote(c.in.Failing[0]))
+	default:
+		p.Todo = "fix the cause on " + c.node
+	}
+}
+
+// markUnfit keeps directors that could not serve from being shown as ready, or as next in line.
+func (s *Status) markUnfit(reports []Report) {
+	someHaveIPVS := slices.ContainsFunc(reports, func(r Report) bool {
+		return r.Status != nil && len(r.Status.Instances) > 0 && !knows(r.Status, node.EventIPVSMissing, "")
+	})
+	unfit := map[[2]string]Code{} // by director, and by instance or ""
+	for _, p := range s.Problems {
+		for _, k := range p.Keys() {
+			switch {
+			case p.Verdict == Healthy:
+			case k.Code == problem.CrashLoop && k.Case == "vrrp", p.Kind == node.EventIPVSMissing && someHaveIPVS:
+				unfit[[2]string{k.Director}] = k.Code
+			case p.Kind == node.EventVRRPMute, k.Code == problem.Fault && p.Cause.Reasons != nil:
+				unfit[[2]string{k.Director, k.Subject}] = k.Code
+			}
+		}
+	}
+	of := func(director, instance string) Code {
+		return cmp.Or(unfit[[2]string{director}], unfit[[2]string{director, instance}])
+	}
+	for _, l := range s.VIPs {
+		for k, c := range l.Next {
+			if c.State == "BACKUP" {
+				l.Next[k].Unfit = of(c.Node, l.Instance)
+			}
+		}
+		slices.SortStableFunc(l.Next, func(a, b Candidate) int {
+			return api.CompareBool(a.State != "BACKUP" || a.Unfit != "", b.State != "BACKUP" || b.Unfit != "")
+		})
+	}
+	for k := range s.Nodes {
+		n := &s.Nodes[k]
+		if n.State == "ready" && len(n.Instances) > 0 && !slices.ContainsFunc(n.Instances, func(in node.InstanceStatus) bool {
+			return of(n.Name, in.Name) == "" && (in.State != "FAULT" || in.Reason != "sync-group" || n.Masters+n.Backups > 0)
+		}) {
+			n.State, n.Error = "impaired", "it cannot serve any VIP"
+		}
+	}
+}

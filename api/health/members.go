@@ -1,0 +1,89 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"quorate/api"
+	"quorate/cluster"
+	"quorate/internal/problem"
+)
+
+func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
+	n := NodeLine{Name: r.Member.Name, Address: r.Member.Address, State: "ready", Role: "follower",
+		Sources: r.Sources}
+	switch {
+	case s.Standalone != "":
+		n.Role = "standalone"
+	case r.Member.Learner:
+		n.Role = "learner"
+	case r.Member.ID == own.Leader && s.Quorum:
+		n.Role = "leader"
+	}
+	if n.Witness = r.Member.Witness; n.Witness {
+		n.Role = strings.TrimPrefix(n.Role+", witness", "follower, ")
+	}
+	st := r.Status
+	if st == nil {
+		n.State, n.Role, n.Error = "unreachable", "-", r.Err
+		if s.Quorum || s.ownFault(reports) == "" && !(s.removed && r.Denied) { // else all is said
+			s.Problems = append(s.Problems, s.unreachable(r, reports))
+		}
+		s.Nodes = append(s.Nodes, n)
+		return
+	}
+	s.mergeLocal(&n, r, reports)
+	n.Version, n.Saved, n.Workers = st.Version, st.Generation.Saved, st.Workers
+	n.Instances, n.Services, n.Heard, n.Repairs = st.Instances, st.Services, st.Heard, st.Repairs
+	// Not st.Missing: a director of an older release reports only the conditions.
+	n.Missing, n.CertExpires, n.CertError = api.MissingOf(st.Conditions), st.CertExpires, st.CertError
+	for _, in := range st.Instances {
+		switch in.State {
+		case "MASTER":
+			n.Masters++
+		case "FAULT":
+			n.Faults++
+		default:
+			n.Backups++
+		}
+	}
+	if st.StoreError != "" {
+		s.impair(&n, problem.StoreClosed, "the store is not open ("+st.StoreError+")", "on "+n.Name+`: fix the cause `+
+			`(see df and journalctl -u clusterd); clusterd retries automatically. If the store is damaged, see `+
+			`"Rejoin a director" in docs/incidents.md`)
+	}
+	s.checkRefusals(n.Name, st.Store.Refused)
+	s.checkGeneration(&n, st.Generation)
+	n.Generation = st.Generation.Saved
+	for _, w := range st.Workers {
+		n.Generation = min(n.Generation, w.Applied)
+		s.checkWorker(&n, w, reports)
+	}
+	s.checkLag(&n)
+	s.Nodes = append(s.Nodes, n)
+}
+
+// impair adds a problem that keeps a director from being ready.
+func (s *Status) impair(n *NodeLine, code Code, text, todo string) *Problem {
+	n.State, n.Error = "impaired", cmp.Or(n.Error, text)
+	return s.note(Degraded, code, n.Name, n.Name+": "+text, todo).of(n.Name)
+}
+
+// checkRefusals reports the messages of other members that a member rejects.
+func (s *Status) checkRefusals(name string, list []cluster.Refusal) {
+	for _, x := range list {
+		switch {
+		case x.Late: // more often the receiver was away than the sender
+			s.note(Healthy, problem.Refused, name, fmt.Sprintf("%s: ignoring some messages from %s. This is usual "+
+				"after a stall or a network outage, and clears within a minute", name, x.Member), "").of(name).as(x.Member)
+		case x.Member != "": // any member can cause that, so the receiver stays ready
+			s.note(Degraded, problem.Refused, name, fmt.Sprintf("%s: rejecting messages from %s: %s", name, x.Member,
+				x.Reason), cmp.Or(x.Todo, api.Intruded(x.Member))).of(name).as(x.Member)
+		case name == s.From: // all members say the same
+			s.note(Degraded, problem.StoreInvalid, s.Cluster, x.Reason, cmp.Or(x.Todo,
+				"to find out which member wrote the invalid entry, run journalctl -u clusterd on the "+
+					"current leader and on the previous one"))
+		}
+	}
+}

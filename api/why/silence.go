@@ -1,0 +1,172 @@
+package why
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"quorate/internal/problem"
+	"quorate/node"
+	"quorate/vrrp"
+)
+
+// An upgrade is logged when the new vrrp worker starts. It can cause a move that is this much earlier, or as
+// much later as a lease lasts.
+const (
+	upgradeTakes   = 20 * time.Second
+	upgradeLingers = 7 * time.Second
+)
+
+// upgradeAt returns the upgrade in place that cost old the VIP at the move t, or nil.
+func (p *past) upgradeAt(t node.Entry, left *node.Entry, old string) (found *node.Entry) {
+	expired := left != nil && left.Reason == "no-lease"
+	if !expired && (t.Reason != "master-down" || left != nil && !outranked(*left)) {
+		return nil
+	}
+	for k, e := range p.Entries {
+		switch {
+		case e.Node != old || e.Time.After(t.Time.Add(upgradeTakes)) || t.Time.Sub(e.Time) > upgradeLingers:
+		case e.Event == node.EventHostUpgraded:
+			found = &p.Entries[k]
+		case !expired && e.Instance == t.Instance && isAdoption(e) && e.Time.Before(t.Time):
+			found = nil // it resumed its adverts in time
+		}
+	}
+	return found
+}
+
+// noticeSpan is how long a director takes to log that it has lost cluster quorum, or how it last stopped.
+const noticeSpan = 6 * time.Second
+
+// absence returns what old itself logged about the silence that ended in the takeover t, however much later.
+// Only the first account counts, because further ones are about later faults.
+func (p *past) absence(t node.Entry, old string) *node.Entry {
+	silent, end := t.Time.Add(-max(t.Gap, noticeSpan)-time.Second), time.Time{}
+	for k, e := range p.Entries {
+		if e.Node != old || e.Time.Before(silent) || e.To == "over" {
+			continue
+		}
+		if !end.IsZero() && e.Time.After(end) {
+			break
+		}
+		switch {
+		case e.Event == node.EventVRRPLapse && covers(e, t.Time, t.Gap),
+			e.Reason == "stall" && e.Time.After(t.Time) && (e.Facts.Lasted == 0 || covers(e, t.Time, t.Gap)),
+			e.Event == node.EventWorkerDied && e.Instance == "vrrp", e.Event == node.EventHostUncleanStop:
+			return &p.Entries[k]
+		case e.Event == node.EventClusterNoQuorum && e.Time.Sub(t.Time) < noticeSpan && !p.restarted(old, silent, e.Time) &&
+			p.stallAt(old, t.Time) == nil && !p.linkLost(old, silent, e.Time):
+			return &p.Entries[k]
+		case end.IsZero() && e.Time.After(t.Time) && (e.Event.Subject() == "vrrp" || isStart(e)):
+			end = e.Time.Add(noticeSpan) // it is running again
+		}
+	}
+	return nil
+}
+
+// covers reports whether a stall, which is logged when it ends, was in progress within a span before a time.
+func covers(stall node.Entry, at time.Time, span time.Duration) bool {
+	ago := stall.Time.Sub(at)
+	return ago > -span-time.Second && ago < stall.Facts.Lasted+time.Second
+}
+
+// stallAt returns the stall of a director that was in progress at a given time, or nil.
+func (p *past) stallAt(name string, at time.Time) *node.Entry {
+	return find(p.Entries, func(e node.Entry) bool { return e.Node == name && e.Event == node.EventVRRPLapse && covers(e, at, 0) })
+}
+
+func isStart(e node.Entry) bool { return e.Event == node.EventConfigApplied && e.First }
+
+// between returns the first entry of a director in a span of time that passes a test, or nil.
+func (p *past) between(name string, from, to time.Time, is func(node.Entry) bool) *node.Entry {
+	return find(p.Entries, func(e node.Entry) bool { return e.Node == name && e.Time.After(from) && !e.Time.After(to) && is(e) })
+}
+
+func (p *past) restarted(name string, from, to time.Time) bool {
+	return p.between(name, from, to, isStart) != nil
+}
+
+func (p *past) linkLost(name string, from, to time.Time) bool {
+	return p.between(name, from, to, func(e node.Entry) bool { return e.Event == node.EventLinkDown }) != nil
+}
+
+// silenced returns the event that explains why an owner's adverts stopped: a packet filter dropped them, or
+// the owner's own account. Without such an event, it returns what the new owner recorded.
+func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
+	for k, e := range p.Entries {
+		if e.Time.Sub(t.Time).Abs() >= causeSpan || e.To == "over" || over(p.Entries[k+1:], e, t.Time) {
+			continue
+		}
+		switch here := e.Node == t.Node && e.Instance == t.Instance && !e.Time.After(t.Time); {
+		case e.Node == old && e.Event == node.EventVRRPMute && e.Instance == t.Instance && e.Time.Sub(t.Time) < noticeSpan,
+			e.Node == t.Node && e.Event == node.EventVRRPFiltered && p.sender(e) == old && p.lostAt(e, t, old):
+			return cmp.Or(p.stallAt(old, t.Time), &p.Entries[k])
+		case here && (e.Event == node.EventVRRPSilent || e.Event == node.EventVRRPDeaf && p.lostAt(e, t, old)):
+			found = &p.Entries[k]
+		case here && isState(e) && e.Time.Before(t.Time):
+			found = nil // that was about an owner before this one
+		}
+	}
+	return cmp.Or(p.absence(t, old), found)
+}
+
+// over reports whether a condition had ended before a given time.
+func over(later []node.Entry, e node.Entry, before time.Time) bool {
+	return slices.ContainsFunc(later, func(o node.Entry) bool {
+		return o.To == "over" && o.Event == e.Event && o.Node == e.Node && o.Instance == e.Instance &&
+			o.Time.Before(before)
+	})
+}
+
+// sender returns the director whose address an entry names, or the address if it is not a director's.
+func (p *past) sender(e node.Entry) string {
+	addr := heardOwner(e)
+	return cmp.Or(p.Addresses[addr], addr)
+}
+
+// lostAt reports whether e, a report of lost adverts, explains the takeover t from old. It must belong to
+// the tenure that t ended, and old must have kept advertising. A report after the move shows that it did,
+// unless old restarted in between.
+func (p *past) lostAt(e, t node.Entry, old string) bool {
+	switch {
+	case t.Reason == "priority-zero":
+		return false
+	case e.Time.After(t.Time):
+		return !slices.ContainsFunc(p.Entries, func(o node.Entry) bool {
+			return o.Node == old && o.Event == node.EventConfigApplied && o.First && o.Time.After(t.Time) &&
+				o.Time.Before(e.Time)
+		})
+	}
+	return p.livedOn(old, t) && !slices.ContainsFunc(p.reigns(), func(r reign) bool {
+		return r.who != t.Node && r.at.After(e.Time) && r.at.Before(t.Time)
+	})
+}
+
+// guess names every reason that fits an owner's silence, when no journal has more.
+func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
+	c := problem.Cause{Director: old, Peer: t.Node}
+	_, silent := p.Silent[old]
+	switch {
+	case p.livedOn(old, t):
+		c.Reasons = []problem.Reason{problem.Partition, problem.Firewall, problem.SendFailed, problem.Stalled}
+		return c, fmt.Sprintf("%[2]s stopped receiving adverts from %[1]s, although %[1]s is still up. "+
+			"Either the network was partitioned, a firewall dropped VRRP, or %[1]s stalled", old, t.Node)
+	case p.Failures[old] == problem.NotListening:
+		return problem.Because(old, problem.Killed, problem.HostDown), "adverts from " + old + " stopped, and " +
+			p.whyMissing(old)
+	}
+	c.Reasons = []problem.Reason{problem.HostDown, problem.Stalled, problem.Partition, problem.LinkDown}
+	if !silent || t.Facts.Case != vrrp.CaseNoPing {
+		c.Reasons = append(c.Reasons, problem.Killed)
+	}
+	return c, "adverts from " + old + " stopped: " + p.whyMissing(old)
+}
+
+// whyMissing names the reasons for which a director may not answer.
+func (p *past) whyMissing(name string) string {
+	if p.Failures[name] == problem.NotListening {
+		return "clusterd is not running on that host. Either clusterd was stopped or killed, or the host rebooted"
+	}
+	return name + " crashed or hung, or the network was partitioned"
+}

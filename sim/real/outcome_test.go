@@ -1,0 +1,22 @@
+package real
+
+import (
+	"testing"
+
+	"quorate/api"
+	"quorate/cluster"
+	"quorate/internal/problem"
+)
+
+// A push with an unknown outcome must not count as refused, whatever its message says.
+func TestUnknownOutcome(t *testing.T) {
+	for e, want := range map[*api.Error]bool{
+		api.Errorf(api.CodeNoQuorum, "reworded").Because(problem.Uncertain):            true,
+		api.Errorf(api.CodeNoQuorum, "the push may or may not have been committed: …"): true, // 25d85773
+		api.Errorf(api.CodeNoQuorum, "nothing was changed"):                            false,
+	} {
+		if got := mayHaveCommitted("a warning\n" + string(cluster.JSON(e)) + "\n"); got != want {
+			t.Errorf("%+v: got %t", e, got)
+		}
+	}
+}
