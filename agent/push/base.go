@@ -7,6 +7,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
@@ -127,16 +128,17 @@ func (p *push) foreign(g cluster.Generation) bool {
 // sourceOf is where a file was pushed from: a path on a director, or on the machine of a user, for
 // whom it does not matter which director answered.
 func sourceOf(g cluster.Generation) string {
-	if _, path, ok := strings.Cut(g.Source, ":"); ok && strings.HasPrefix(g.Author, "user ") {
-		return personOf(g) + ":" + path
+	user, remote := rules.ParseAuthor(g.Author).Caller()
+	if _, path, ok := strings.Cut(g.Source, ":"); ok && remote {
+		return user + ":" + path
 	}
 	return g.Source
 }
 
 // personOf is who has pushed.
 func personOf(g cluster.Generation) string {
-	if who, _, ok := strings.Cut(g.Author, "@"); ok && strings.HasPrefix(who, "user ") {
-		return who
+	if user, remote := rules.ParseAuthor(g.Author).Caller(); remote {
+		return user
 	}
 	return g.Author
 }
@@ -185,7 +187,9 @@ func linesOf(g cluster.Generation) map[string]int {
 // nameless says whether several people may push as this author: root, who did not come by sudo or
 // su.
 func nameless(author string) bool {
-	return strings.HasPrefix(author, "root@") && !strings.Contains(author, " (says ")
+	a := rules.ParseAuthor(author)
+	caller, _ := a.Caller()
+	return caller == "root" && a.Claimed == ""
 }
 
 // hasChangesSince says whether the file has every statement that came between generation n and the

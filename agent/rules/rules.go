@@ -257,10 +257,7 @@ func (w write) author(name string) error {
 	if w.p.By == nil {
 		return nil
 	}
-	who := name
-	if at := strings.LastIndex(name, " (says "); at >= 0 && strings.HasSuffix(name, ")") {
-		who = name[:at]
-	}
+	who := ParseAuthor(name).Verified
 	if name != api.OneLine(name, 400) || !strings.HasSuffix(who, "@"+w.p.By.Name) && who != "member "+
 		w.p.By.Name {
 		return fmt.Errorf("%s may not record %q as the author of a change", w.p.By.Name, name)

@@ -56,10 +56,7 @@ func (a *Authenticator) Author(r *http.Request, claimed string) string {
 			name = t.Name
 		}
 	}
-	if claimed = api.Printable(claimed, 64); claimed == "" {
-		return name
-	}
-	return name + " (says " + claimed + ")"
+	return rules.Author{Verified: name, Claimed: api.Printable(claimed, 64)}.String()
 }
 
 // Origin describes where a request came from.

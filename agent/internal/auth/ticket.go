@@ -2,20 +2,20 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"quorate/agent/browser"
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
 )
@@ -50,11 +50,8 @@ func (a *Authenticator) Ticket(text string) (browser.Ticket, error) {
 	}
 	if err == nil && t.By != id.ID {
 		m, _ := a.Self.Trust.Member(t.By)
-		_, said, ok := strings.Cut(t.Name, " (says ")
-		if !ok {
-			said = t.Name
-		}
-		t.Name = fmt.Sprintf("member %s@%s (says %s)", m.Name, id.Name, api.Printable(said, 64))
+		t.Name = rules.Author{Verified: "member " + m.Name + "@" + id.Name,
+			Claimed: api.Printable(cmp.Or(rules.ParseAuthor(t.Name).Claimed, t.Name), 64)}.String()
 	}
 	return t, err
 }
