@@ -13,6 +13,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/released"
 	"quorate/node"
 )
 
@@ -72,16 +73,15 @@ func RevokeTokens(ctx context.Context, st cluster.Store, more ...cluster.Op) err
 func nameRemovedRouters(conditions []node.Condition, members []cluster.Member, st cluster.Store) {
 	for i := range conditions {
 		c := &conditions[i]
-		otherwise, foreign := strings.TrimPrefix(c.Todo, node.IfRemovedDirector), c.Case == node.CaseForeign
 		addr, err := netip.ParseAddr(c.Peer)
-		if !foreign || err != nil || slices.ContainsFunc(members, hasHost(addr)) {
+		if !released.IsForeignRouter(*c) || err != nil || slices.ContainsFunc(members, hasHost(addr)) {
 			continue
 		}
 		if name := lastRemovedAt(st, addr); name != "" {
 			c.Text += fmt.Sprintf("; %v was the address of %s, which was removed from the cluster", addr, name)
 			c.Todo = fmt.Sprintf("stop clusterd on %[1]s. Do not add %[1]s as a peer, because it could "+
 				"take the VIP with an outdated configuration. If the address no longer belongs to %[1]s, "+
-				"the sender is another router: %[2]s", name, otherwise)
+				"the sender is another router: %[2]s", name, strings.TrimPrefix(c.Todo, node.IfRemovedDirector))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"quorate/agent/storage"
 	"quorate/cluster"
 	"quorate/node"
+	"quorate/vrrp"
 )
 
 // removalRecords is a store that holds only the records of removed members, oldest first.
@@ -34,13 +35,15 @@ func TestRemovedRouterIsNamed(t *testing.T) {
 	for _, c := range []struct {
 		name, peer, todo string
 		named            bool
+		is               vrrp.Case
 	}{
-		{"removed", "192.0.2.1", foreign, true},
-		{"address of a current member", "192.0.2.2", foreign, false},
-		{"never a member", "192.0.2.3", foreign, false},
-		{"another conflict", "192.0.2.1", "change the VRID", false},
+		{"removed", "192.0.2.1", "any advice", true, node.CaseForeign},
+		{"removed, by a worker of an earlier release", "192.0.2.1", foreign, true, ""},
+		{"address of a current member", "192.0.2.2", foreign, false, node.CaseForeign},
+		{"never a member", "192.0.2.3", foreign, false, node.CaseForeign},
+		{"another conflict", "192.0.2.1", "change the VRID", false, ""},
 	} {
-		was := node.Condition{Kind: node.EventVRRPConflict, Peer: c.peer, Text: "conflict", Todo: c.todo}
+		was := node.Condition{Kind: node.EventVRRPConflict, Case: c.is, Peer: c.peer, Text: "conflict", Todo: c.todo}
 		list := []node.Condition{was}
 		nameRemovedRouters(list, members, st)
 		got := list[0]
