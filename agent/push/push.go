@@ -15,6 +15,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/rollout"
 	"quorate/config"
+	"quorate/internal/problem"
 	"quorate/node/directors"
 )
 
@@ -51,6 +52,7 @@ type push struct {
 	before  []health.Report                    // the same
 	after   []health.Report                    // as seen last
 	coming  []directors.Move                   // that it causes later, as seen last
+	wording map[problem.Key]string             // of the regressions that were seen last
 	early   []api.PushEvent                    // to tell after the first one
 	bgp     map[string]bgpChange               // of the directors whose bgp block changes
 	tried   bool                               // the generation was on trial
@@ -87,7 +89,10 @@ func nothingChanged(err error) error {
 		if e.Code == api.CodeTimeout {
 			e.Code = api.CodeNoQuorum // a read that timed out: no majority answered
 		}
-		e.Message = "nothing was changed: " + strings.Replace(e.Message, "; the outcome is unknown", "", 1)
+		if errors.Is(err, cluster.ErrTimeout) { // whose text is that of a write, with an unknown outcome
+			e.Message = strings.Replace(err.Error(), cluster.ErrTimeout.Error(), "timed out", 1)
+		}
+		e.Message = "nothing was changed: " + e.Message
 		if !errors.As(err, new(*cluster.StoreError)) && e.Code == api.CodeNoQuorum {
 			e.Hint = "a push needs a majority of the members; to see which members are missing, run " +
 				"clusterctl status"
@@ -284,7 +289,7 @@ func (p *push) judge(agreed []string) ([]string, error) {
 		} else {
 			mine := config.Diagnostics{}
 			for _, d := range found {
-				if len(d.Nodes) == 0 || strings.Contains(" "+strings.Join(d.Nodes, " ")+" ", " "+o.name+" ") {
+				if len(d.Nodes) == 0 || slices.Contains(d.Nodes, o.name) {
 					mine = append(mine, d)
 				}
 			}

@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -213,11 +214,15 @@ func (p *push) watch(reports []health.Report, n int64, ev *rollout.Seen) {
 	for text, cause := range ev.Unrouted {
 		ev.Unrouted[text] = api.OneLine(cause, 200)
 	}
-	var worse []string
-	worse, ev.Unowned = directors.Worse(p.was, now, p.gen.Number)
-	for _, text := range worse {
-		ev.Worse = append(ev.Worse, api.OneLine(text, 300))
+	var worse []directors.Regression
+	worse, ev.Unowned = directors.Regressions(p.was, now, p.gen.Number)
+	// The rollout times each regression under its text, so one that lasts keeps its first wording.
+	wording := map[problem.Key]string{}
+	for _, r := range worse {
+		wording[r.Key] = cmp.Or(p.wording[r.Key], api.OneLine(r.Text, 300))
+		ev.Worse = append(ev.Worse, wording[r.Key])
 	}
+	p.wording = wording
 }
 
 // order finds out who takes an address from whom. It fails if that one cannot be told to give it
@@ -276,8 +281,9 @@ func (p *push) tell(a rollout.Action) {
 		}
 		p.Log.Warn("a push was rolled back", "generation", p.gen.Number, "now", a.Generation.Number, "why",
 			strings.Join(a.Worse, "; "))
-		back, _, _ := strings.Cut(a.Generation.Message, ":")
-		p.emit(api.PushEvent{Step: "return", OK: true, Generation: a.Generation.Number, Detail: back})
+		tried := a.Generation.Number - 1
+		p.emit(api.PushEvent{Step: "return", OK: true, Generation: a.Generation.Number,
+			Detail: fmt.Sprintf("rolled back to generation %d from %d", tried-1, tried)})
 	}
 }
 

@@ -46,17 +46,17 @@ func TestRemoval(t *testing.T) {
 
 // What status names only since the push is told at its end, and what it named before is not.
 func TestNewProblems(t *testing.T) {
-	report := func(text string) []health.Report {
+	report := func(subject, text string) []health.Report {
 		return []health.Report{{Member: cluster.Member{Name: "d1"}, Status: &api.NodeStatus{
-			Conditions: []node.Condition{{Kind: node.EventVRRPConflict, Subject: "VI_1", Text: text,
+			Conditions: []node.Condition{{Kind: node.EventVRRPConflict, Subject: subject, Text: text,
 				Todo: "x"}}}}}
 	}
 	for _, c := range []struct {
-		before, after string
+		subject, text string
 		want          int
-	}{{"late by 3 s", "late by 4 s", 0}, {"late by 3 s", "a stranger", 1},
-		{"", `greeting "-> clusterctl rollback"`, 1}} {
-		got := newProblems("d1", report(c.before), report(c.after))
+	}{{"VI_1", "late by 4 s", 0}, {"VI_1", "reworded", 0}, {"VI_2", "late by 3 s", 1},
+		{"VI_2", `greeting "-> clusterctl rollback"`, 1}} {
+		got := newProblems("d1", report("VI_1", "late by 3 s"), report(c.subject, c.text))
 		if len(got) != c.want || strings.Count(strings.Join(got, ""), "->") != c.want {
 			t.Errorf("%q, want %d, for %+v", got, c.want, c)
 		}

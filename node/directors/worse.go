@@ -25,7 +25,7 @@ type Health struct {
 	Conditions []node.Condition
 	Heard      []node.HeardRouter
 	Trackers   []node.TrackerStatus
-	Wrong      []string // further problems, by text. Deprecated: Use Problems.
+	Wrong      []string // further problems that have no key, and whose texts never change
 	// Problems are those of status that no other field shows, with their texts.
 	Problems map[problem.Key]string
 	BGP      *announce.Status
@@ -76,15 +76,34 @@ func failingOnAll(all []Health) (out []string) {
 	return out
 }
 
-// Worse names what is worse than before generation n was pushed, each with the director that says
+// Regression is something that is worse than before a push. Key stays the same while it lasts.
+type Regression struct {
+	Key  problem.Key
+	Text string
+}
+
+func regression(code problem.Code, subject, which, format string, args ...any) Regression {
+	return Regression{problem.Key{Code: code, Subject: subject, Case: which}, fmt.Sprintf(format, args...)}
+}
+
+// Worse returns the texts of [Regressions].
+func Worse(was, is []Health, n int64) (out, unowned []string) {
+	list, unowned := Regressions(was, is, n)
+	for _, r := range list {
+		out = append(out, r.Text)
+	}
+	return out, unowned
+}
+
+// Regressions lists what is worse than before generation n was pushed, each with the director that says
 // so. What the push has added or removed was neither better nor worse before. Unowned are virtual
 // addresses that had an owner, and have none as long as an election lasts.
-func Worse(was, is []Health, n int64) (out, unowned []string) {
+func Regressions(was, is []Health, n int64) (out []Regression, unowned []string) {
 	out, unowned = worseVIPs(was, is)
 	before := failingOnAll(was)
 	for _, t := range failingOnAll(is) {
 		if !slices.Contains(before, t) {
-			out = append(out, t+" fails on every director")
+			out = append(out, regression(problem.OwnerCheck, t, "", "%s fails on every director", t))
 		}
 	}
 	for _, now := range is {
@@ -92,12 +111,13 @@ func Worse(was, is []Health, n int64) (out, unowned []string) {
 		if i < 0 {
 			continue // it was away
 		}
-		for _, text := range was[i].worse(now, n) {
-			out = append(out, now.Director+": "+text)
+		for _, r := range was[i].worse(now, n) {
+			r.Key.Director, r.Text = now.Director, now.Director+": "+r.Text
+			out = append(out, r)
 		}
-		for _, text := range was[i].clashes(now, is) {
-			if !slices.Contains(out, text) { // all hear the same
-				out = append(out, text)
+		for _, r := range was[i].clashes(now, is) {
+			if !slices.ContainsFunc(out, func(o Regression) bool { return o.Key == r.Key }) { // all hear the same
+				out = append(out, r)
 			}
 		}
 	}
@@ -140,7 +160,7 @@ func bare(vip string) string {
 	return vip
 }
 
-func worseVIPs(was, is []Health) (out, unowned []string) {
+func worseVIPs(was, is []Health) (out []Regression, unowned []string) {
 	before, now := owners(was), owners(is)
 	for _, v := range slices.Sorted(maps.Keys(now)) {
 		list := now[v]
@@ -150,7 +170,8 @@ func worseVIPs(was, is []Health) (out, unowned []string) {
 		})
 		switch {
 		case len(list) > 1 && !split:
-			out = append(out, fmt.Sprintf("%s has %d owners: %s", v, len(list), strings.Join(list, " ")))
+			out = append(out, regression(problem.TwoOwners, v, "", "%s has %d owners: %s", v,
+				len(list), strings.Join(list, " ")))
 		case len(list) == 0 && len(before[v]) > 0:
 			unowned = append(unowned, v)
 		}
@@ -160,7 +181,7 @@ func worseVIPs(was, is []Health) (out, unowned []string) {
 
 // clashes names routers outside of the cluster that use a VRID which an instance has just got. Both
 // may go on with their own addresses, but that is what nobody wants.
-func (h Health) clashes(now Health, all []Health) (out []string) {
+func (h Health) clashes(now Health, all []Health) (out []Regression) {
 	for _, c := range now.Conditions {
 		named := func(in node.InstanceStatus) bool { return in.Name == c.Subject }
 		i := slices.IndexFunc(now.Instances, named)
@@ -173,17 +194,18 @@ func (h Health) clashes(now Health, all []Health) (out []string) {
 			}) {
 			continue
 		}
-		out = append(out, c.Subject+": "+c.Text)
+		out = append(out, regression(problem.Code(c.Kind), c.Subject, c.Peer, "%s: %s", c.Subject, c.Text))
 	}
 	return out
 }
 
 // worse compares two moments of one director.
-func (h Health) worse(now Health, n int64) (out []string) {
+func (h Health) worse(now Health, n int64) (out []Regression) {
 	for _, in := range now.Instances {
 		i := slices.IndexFunc(h.Instances, func(o node.InstanceStatus) bool { return o.Name == in.Name })
 		if in.State == "FAULT" && i >= 0 && h.Instances[i].State != "FAULT" {
-			out = append(out, fmt.Sprintf("%s is in FAULT: %s", in.Name, cmp.Or(in.Detail, in.Reason)))
+			out = append(out, regression(problem.Fault, in.Name, "", "%s is in FAULT: %s", in.Name,
+				cmp.Or(in.Detail, in.Reason)))
 		}
 	}
 	named := 0
@@ -203,7 +225,8 @@ func (h Health) worse(now Health, n int64) (out []string) {
 		sure = sure || old.Up > 0 && !slices.ContainsFunc(old.Servers,
 			func(r node.RealServerStatus) bool { return r.Up })
 		if v.Lost && !old.Lost && v.Added != n && sure {
-			out = append(out, fmt.Sprintf("%s is below its service quorum of %d", v.Service, v.Quorum))
+			out = append(out, regression(problem.NoServers, v.Service, "", "%s is below its service quorum of %d",
+				v.Service, v.Quorum))
 		}
 		for _, r := range v.Servers {
 			down := slices.ContainsFunc(old.Servers,
@@ -212,31 +235,33 @@ func (h Health) worse(now Health, n int64) (out []string) {
 				continue
 			}
 			named++
-			out = append(out, fmt.Sprintf("real server %s of %s is down: %s", r.Server, v.Service, r.Detail))
+			out = append(out, regression(problem.ServersDown, v.Service, r.Server, "real server %s of %s is down: %s",
+				r.Server, v.Service, r.Detail))
 		}
 	}
 	if more := now.Counts.Broken - named; more == 1 {
-		out = append(out, "1 changed health check is failing")
+		out = append(out, regression(problem.ServersDown, "", "", "1 changed health check is failing"))
 	} else if more > 1 {
-		out = append(out, fmt.Sprintf("%d changed health checks are failing", more))
+		out = append(out, regression(problem.ServersDown, "", "", "%d changed health checks are failing", more))
 	}
 	for _, c := range now.Conditions {
 		if c.Critical && problem.Lookup(problem.Code(c.Kind)).RollsBack() && !slices.ContainsFunc(h.Conditions,
 			func(o node.Condition) bool { return o.Kind == c.Kind && o.Subject == c.Subject }) {
-			out = append(out, strings.TrimPrefix(c.Subject+": "+c.Text, ": "))
+			out = append(out, regression(problem.Code(c.Kind), c.Subject, string(c.Case), "%s%s",
+				strings.TrimPrefix(c.Subject+": ", ": "), c.Text))
 		}
 	}
-	var added []string
+	var added []Regression
 	for key, text := range now.Problems {
 		if _, had := h.Problems[key]; !had && problem.Lookup(key.Code).RollsBack() {
-			added = append(added, text)
+			added = append(added, Regression{key, text})
 		}
 	}
-	slices.Sort(added)
+	slices.SortFunc(added, func(a, b Regression) int { return cmp.Compare(a.Key.Type(), b.Key.Type()) })
 	out = append(out, added...)
 	for _, text := range now.Wrong {
 		if !slices.Contains(h.Wrong, text) {
-			out = append(out, text)
+			out = append(out, regression("", "", text, "%s", text))
 		}
 	}
 	return out

@@ -18,7 +18,7 @@ func TestWorseWithTruncatedServerList(t *testing.T) {
 	before := Health{Services: []node.ServiceStatus{service}, Counts: node.ServiceCounts{All: 1}}
 	service.Up, service.Lost = 10, true
 	got := before.worse(Health{Services: []node.ServiceStatus{service}}, 2)
-	if len(got) != 1 || !strings.Contains(got[0], "below its service quorum") {
+	if len(got) != 1 || !strings.Contains(got[0].Text, "below its service quorum") {
 		t.Errorf("got %q", got)
 	}
 }
