@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"crypto/rand"
 	"slices"
 	"testing"
 	"time"
@@ -9,54 +10,107 @@ import (
 	"quorate/api/apitest"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
+// Operators route on these codes, which release 25d85773 has too. The resolution has the code as well.
 func TestProblemsHaveCodes(t *testing.T) {
-	for want, p := range map[string]health.Problem{
-		"vrrp.filtered": {Subject: "VI_1", On: []string{"d2"}, Kind: node.EventVRRPFiltered,
-			Text: "VI_1 on d2: this host's firewall drops adverts"},
-		"vrrp.double":        {Subject: "VI_1", Text: "VI_1: TWO OWNERS d1 + d2; neither receives the other's adverts"},
-		"vrrp.no-owner":      {Subject: "VI_1", Text: "VI_1: NO OWNER among the reachable members"},
-		"cluster.no-quorum":  {Subject: "fra", Text: "NO QUORUM: d2, d3 do not answer"},
-		"member.unreachable": {Subject: "d3", Text: "d3 does not answer: nothing listens at 10.0.0.3:8377"},
-		"":                   {Subject: "d1", Text: "d1: its clock is 7s behind the other members"},
-	} {
+	for state, want := range map[string]string{"MASTER": "vrrp.double", "FAULT": "vrrp.no-owner"} {
 		s := newSender()
-		p.Verdict = health.Degraded
-		s.status.Nodes = []health.NodeLine{{Name: "d3", State: "unreachable"}}
-		for _, problems := range [][]health.Problem{{p}, nil} { // the resolve has the code too
-			s.status.Problems = problems
-			s.run(time.Minute)
-			if !slices.ContainsFunc(s.m.Told(), func(t Told) bool {
-				return t.Alert.Code == want && t.Alert.Over == (problems == nil)
-			}) {
-				t.Errorf("want the code %q: %+v", want, s.m.Told())
+		s.sees(t, "node d1\nnode d2\naway d3 err=gone\nquorum no\nwrong d2 vrrp.filtered VI_1 text=filtered\n"+
+			"inst d1 VI_1 "+state+"\ninst d2 VI_1 "+state)
+		for _, over := range []bool{false, true} {
+			alerts := s.alerts(time.Minute)
+			for _, code := range []string{want, "vrrp.filtered", "cluster.no-quorum", "member.unreachable"} {
+				if !slices.ContainsFunc(alerts, func(a Alert) bool { return a.Code == code && a.Over == over }) {
+					t.Errorf("no alert has the code %s and over=%t: %+v", code, over, alerts)
+				}
+			}
+			s.sees(t, "node d1\nnode d2\nnode d3\ninst d1 VI_1 MASTER\ninst d2 VI_1 BACKUP")
+		}
+	}
+}
+
+// Whether its subject is a listed service makes no difference.
+func TestEveryCriticalCodeNotifies(t *testing.T) {
+	for _, spec := range problem.All() {
+		if spec.Worst != problem.Critical {
+			continue
+		}
+		for _, subject := range []string{"VI_1", web} {
+			s := newSender()
+			s.sees(t, "node d1\nsvc d1 tcp_10.0.0.100:80 up=10.0.1.1:80")
+			s.status.Problems = []health.Problem{{Verdict: health.Critical, Code: spec.Code, Subject: subject}}
+			if spec.AsService() && subject == web {
+				s.sees(t, "node d1\nsvc d1 tcp_10.0.0.100:80 down=10.0.1.1:80")
+				if s.status.Problems[0].Code != spec.Code {
+					t.Fatalf("the test cannot cause %s", spec.Code)
+				}
+			}
+			if got := s.alerts(time.Minute); len(got) == 0 || got[0].Severity != "critical" || got[0].Subject != subject {
+				t.Errorf("%s of %s: %+v", spec.Code, subject, got)
 			}
 		}
 	}
 }
 
-// Some codes depend on the wording of the status.
-func TestCodesOfARealStatus(t *testing.T) {
-	for state, want := range map[string]string{"MASTER": "vrrp.double", "FAULT": codeNoOwner} {
-		reports := []health.Report{{Member: cluster.Member{ID: 3, Name: "d3"}, Err: "connection refused"}}
-		for _, name := range []string{"d1", "d2"} {
-			reports = append(reports, health.Report{Member: cluster.Member{Name: name}, Status: &api.NodeStatus{
-				Name: name, Time: epoch, Workers: []api.WorkerStatus{{Worker: "vrrp", Alive: true}},
-				Instances:  []node.InstanceStatus{{Name: "VI_1", State: state}},
-				Conditions: []node.Condition{{Kind: node.EventVRRPFiltered, Subject: "VI_1", Text: "filtered"}}}})
-		}
-		var codes []string
-		for _, p := range health.Merge("d1", reports, epoch).Problems {
-			codes = append(codes, codeOf(p, map[string]bool{"d3": true}))
-		}
-		for _, code := range []string{want, "vrrp.filtered", codeNoQuorum, codeUnreachable} {
-			if !slices.Contains(codes, code) {
-				t.Errorf("%s is missing from %q", code, codes)
+const web = "tcp 10.0.0.100:80"
+
+func TestRefusedServiceNotifies(t *testing.T) {
+	reports := parse(t, "node d1\nsvc d1 tcp_10.0.0.100:80 up=10.0.1.1:80\n"+
+		"wrong d1 ipvs.refused - text=refused critical=yes")
+	reports[0].Status.Conditions[0].Subject = web
+	s := newSender()
+	s.status = *health.Merge("d1", reports, epoch)
+	if got := s.alerts(time.Minute); len(got) != 1 || got[0].Code != "ipvs.refused" || got[0].Severity != "critical" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestNoOwnerStaysOpenThroughoutItsOutage(t *testing.T) {
+	const d1, d2 = "node d1\ninst d1 VI_1 FAULT detail=exit_1\n", "node d2\ninst d2 VI_1 FAULT detail=exit_1\n"
+	s := newSender()
+	for _, step := range []struct{ reports, want string }{
+		{d1 + d2 + "node d3", "opened"},
+		{d1 + "away d2 err=gone\nnode d3", ""},
+		{d1 + "away d2 err=gone\naway d3 err=gone\nquorum no", ""},
+		{"node d1\nwitness d1\naway d2 err=gone\naway d3 err=gone\nquorum no", ""},
+		{d1 + d2 + "node d3", ""},
+		{d1 + "node d2\ninst d2 VI_1 MASTER\nnode d3", "resolved"},
+	} {
+		s.sees(t, step.reports)
+		got := ""
+		for _, a := range s.alerts(time.Minute) {
+			if a.Code == "vrrp.no-owner" {
+				got += map[bool]string{false: "opened", true: "resolved"}[a.Over]
 			}
 		}
+		if got != step.want {
+			t.Errorf("got %q, want %q for\n%s", got, step.want, step.reports)
+		}
 	}
+}
+
+func TestRewordingChangesNoAlert(t *testing.T) {
+	s := newSender()
+	s.sees(t, `node d1 store=damaged
+node d2 silent=checker ahead=9s
+away d3 err=gone
+quorum no
+inst d1 VI_1 FAULT detail=exit_1
+inst d2 VI_1 FAULT detail=exit_1
+wrong d1 vrrp.deaf VI_1 text=deaf
+wrong d2 vrrp.deaf VI_1 text=deaf
+session d1 10.0.0.254 down flaps=1`)
+	if got := s.alerts(time.Minute); len(got) < len(s.status.Problems)-2 { // two are remarks
+		t.Fatalf("%d alerts for %+v", len(got), s.status.Problems)
+	}
+	for k := range s.status.Problems {
+		p := &s.status.Problems[k]
+		p.Text, p.Detail, p.Todo = rand.Text(), rand.Text(), rand.Text()
+	}
+	s.expect(t, time.Hour)
 }
 
 // Lost sessions and lost BFD with one router are separate alerts, and each covers all directors.

@@ -20,7 +20,7 @@ import (
 //	kill d1, start d1                its process
 //	owner VI_1 d1 [order]            takes its addresses, by an operator's order
 //	server SERVICE > SERVER [why]    a real server is down for that reason, or up
-//	problem VERDICT SUBJECT: TEXT -> TODO; solved SUBJECT
+//	problem VERDICT CODE SUBJECT: TEXT -> TODO; solved SUBJECT
 //	                                 SUBJECT may be directors (d1, d2), or end with them (VI_1 on d1)
 //	silent d1, heard d1              it does not answer, and what it says of itself is not known
 //	rename OLD > NEW                 an instance or a service
@@ -107,9 +107,11 @@ func (w *world) play(line string) error {
 		w.servers[service+" > "+server] = why
 	case "problem":
 		verdict, text, _ := strings.Cut(rest, " ")
+		code, text, _ := strings.Cut(text, " ")
 		text, todo, _ := strings.Cut(text, " -> ")
-		subject, _, _ := strings.Cut(text, ":")
-		p := health.Problem{Verdict: health.Verdict(verdict), Subject: subject, Text: text, Todo: todo}
+		subject, detail, _ := strings.Cut(text, ": ")
+		p := health.Problem{Verdict: health.Verdict(verdict), Code: health.Code(code), Subject: subject, Text: text,
+			Detail: detail, Todo: todo}
 		of, on, ok := strings.Cut(subject, " on ")
 		if !ok {
 			on = subject

@@ -46,25 +46,26 @@ func (m *Machine) look(st *health.Status) {
 	for _, p := range st.Problems {
 		if spec := problem.Lookup(p.Code); p.Verdict != health.Healthy && spec.Notifies() &&
 			!(spec.AsService() && services[p.Subject]) {
-			for _, a := range m.wrong(p) {
+			for _, a := range m.wrong(p, opened) {
 				// Of problems with one key, the worst comes first.
-				if a = opened.continues(a); found[a.Key].Key == "" {
+				if found[a.Key].Key == "" {
 					add(a)
 				}
 			}
 		}
 	}
-	unowned := map[string]bool{} // an outage is not over because its cause is out of sight
-	for _, v := range st.VIPs {
-		unowned[v.Instance] = unowned[v.Instance] || len(v.Owners) == 0 && v.Heard == "" && v.Beside == ""
+	for key, r := range m.records { // an outage is not over because its cause is out of sight
+		if r.alert.Code == string(problem.NoOwner) && r.state != "" && found[key].Key == "" &&
+			mayLackOwner(st, r.alert.Subject) {
+			add(r.alert)
+		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(found)) {
 		m.lasts(found[key], st.Time)
 	}
 	for _, key := range slices.Sorted(maps.Keys(m.records)) {
 		a := m.records[key].alert
-		if a.Kind == Server && omitted[a.Subject] && !named[key] ||
-			a.Code == string(problem.NoOwner) && unowned[a.Subject] && m.records[key].state != "" {
+		if a.Kind == Server && omitted[a.Subject] && !named[key] {
 			continue // it may still be down
 		}
 		if _, is := found[key]; !is && a.Kind != Moved && (listed || a.Kind == Problem) &&
@@ -73,6 +74,20 @@ func (m *Machine) look(st *health.Status) {
 		}
 	}
 	m.lost.fresh = false
+}
+
+// mayLackOwner reports whether a status shows no owner for an instance that may still exist.
+func mayLackOwner(st *health.Status, instance string) bool {
+	listed := false
+	for _, v := range st.VIPs {
+		if v.Instance == instance && (len(v.Owners) > 0 || v.Heard != "" || v.Beside != "") {
+			return false
+		}
+		listed = listed || v.Instance == instance
+	}
+	// A witness knows no instances of its own.
+	return listed || len(st.VIPs) == 0 &&
+		slices.ContainsFunc(st.Nodes, func(n health.NodeLine) bool { return n.State == "unreachable" })
 }
 
 // listsAllFailures reports whether a status has a row for every service with a failed server.
@@ -160,9 +175,9 @@ func (m *Machine) recognize(st *health.Status, ahead map[string]time.Duration) {
 }
 
 // wrong has an alert for each director that has a problem: some may have it later than others.
-func (m *Machine) wrong(p health.Problem) (list []Alert) {
+func (m *Machine) wrong(p health.Problem, opened inherited) (list []Alert) {
 	keys := p.Keys()
-	if p.Kind == node.EventPathProbe { // the directors only observe it
+	if p.Code == problem.Code(node.EventPathProbe) { // the directors only observe it
 		keys = []health.Key{{Code: p.Code, Subject: p.Subject}}
 	}
 	for _, k := range keys {
@@ -179,38 +194,9 @@ func (m *Machine) wrong(p health.Problem) (list []Alert) {
 			}
 		}
 		a.Problem = a.Key
-		list = append(list, a)
+		list = append(list, opened.continues(a, k))
 	}
 	return list
-}
-
-// inherited are the open alerts of releases up to 25d85773, whose keys came from a problem's text.
-type inherited []Alert
-
-func (m *Machine) openedEarlier() (list inherited) {
-	for _, key := range slices.Sorted(maps.Keys(m.records)) {
-		if r := m.records[key]; r.alert.Kind == Problem && r.alert.Problem != key && r.state != "" {
-			list = append(list, r.alert)
-		}
-	}
-	return list
-}
-
-// continues gives a problem the identity of an alert that is already open for it, so that receivers get the
-// resolution under the key and labels that they know.
-func (list inherited) continues(a Alert) Alert {
-	at := slices.IndexFunc(list, func(o Alert) bool { return o.Problem == a.Problem })
-	if at < 0 {
-		at = slices.IndexFunc(list, func(o Alert) bool {
-			return o.Problem == "" && o.Subject == a.Subject && (o.On == a.On || o.On == "") &&
-				(o.Code == a.Code || o.Code == "" && o.Severity == a.Severity)
-		})
-	}
-	if at >= 0 {
-		list[at].Problem = a.Problem
-		a.Key, a.Code = list[at].Key, list[at].Code
-	}
-	return a
 }
 
 // failed are the real servers of a service that are down, and the service if it serves nobody.

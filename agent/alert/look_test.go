@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/api/apitest"
 	"quorate/api/health"
 	"quorate/config"
 	"quorate/node"
@@ -25,8 +26,30 @@ func newSender() *sender {
 	return s
 }
 
+func parse(t *testing.T, input string) []health.Report {
+	t.Helper()
+	reports, err := apitest.Reports(input)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reports
+}
+
+// sees sets the status that d1 derives from reports, see apitest.Reports.
+func (s *sender) sees(t *testing.T, reports string) {
+	t.Helper()
+	s.status = *health.Merge("d1", parse(t, reports), apitest.Now)
+}
+
 // run advances the clock and returns the titles of the alerts that were sent.
 func (s *sender) run(d time.Duration) (titles []string) {
+	for _, a := range s.alerts(d) {
+		titles = append(titles, a.title())
+	}
+	return titles
+}
+
+func (s *sender) alerts(d time.Duration) (sent []Alert) {
 	for end := s.now + d; s.now < end; s.now += 500 * time.Millisecond {
 		s.m.Step(s.now, Tick{})
 		for _, action := range s.m.Ready() {
@@ -36,14 +59,12 @@ func (s *sender) run(d time.Duration) (titles []string) {
 				st.Time = epoch.Add(s.now)
 				s.m.Step(s.now, Looked{&st})
 			case Send:
-				for _, a := range action.Alerts {
-					titles = append(titles, a.title())
-				}
+				sent = append(sent, action.Alerts...)
 				s.m.Step(s.now, Delivered{ID: action.ID})
 			}
 		}
 	}
-	return titles
+	return sent
 }
 
 func (s *sender) expect(t *testing.T, d time.Duration, want ...string) {

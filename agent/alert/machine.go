@@ -71,7 +71,7 @@ type record struct {
 	flying  int           // changes in it
 	seen    time.Duration // of what is read from the status: since when it is as in next
 	next    string
-	// unplanned says that one of the unsent moves was not asked for by an operator.
+	// unplanned says that an unsent move before the last one was not asked for by an operator.
 	unplanned bool
 	from      string     // the owner before the last move, by the journals
 	split     splitBrain // the last one that a status showed after its end
@@ -198,6 +198,7 @@ func (m *Machine) change(state string, at time.Time, a Alert) {
 	if old := r.changed.Sub(at); same || old > slack && old < late {
 		return
 	}
+	r.unplanned = r.unsent > 0 && (r.unplanned || r.alert.Cause != "" && r.alert.Severity != config.SeverityInfo)
 	r.state, r.changed, r.alert, r.next = state, at, a, state
 	if r.unsent++; r.unsent == 1 {
 		r.first = m.now
@@ -352,6 +353,9 @@ func (r *record) words() (Alert, bool) {
 	}
 	if a.Kind == Moved {
 		from := cmp.Or(r.told.State, r.from)
+		if r.unplanned {
+			a.Severity = config.SeverityWarning
+		}
 		if a.Name, a.What = a.Subject, movedText(from, r.state); from == "" && !isSplit(r.state) {
 			a.Severity = config.SeverityInfo
 		}

@@ -59,10 +59,9 @@ func (r *record) explain(v health.VIPLine, now time.Time) {
 		reasons = append(reasons, string(reason))
 	}
 	r.alert.Because, r.alert.Cause = v.Because, strings.Join(reasons, ",")
-	if v.Cause.Planned() && !r.unplanned {
+	if v.Cause.Planned() {
 		r.alert.Severity = config.SeverityInfo
 	}
-	r.unplanned = r.unplanned || len(reasons) > 0 && !v.Cause.Planned()
 	// A sender that failed may not have reported the previous owner.
 	if now.Sub(r.alert.Since) < time.Minute {
 		r.from = v.From

@@ -50,7 +50,7 @@ func TestNothingIsLostOrTwice(t *testing.T) {
 				w.servers["tcp 10.0.0.1:80 > 10.0.1."+one("server", "1:80", "2:80")] = one("is", "",
 					"refused", "no route")
 			case "problem":
-				w.toggle(one("subject", "d1", "d2"), one("text", "full disk", "clock 7 s ahead"))
+				w.toggle(one("subject", "d1", "d2"), one("code", "store.disk", "clock.skewed"))
 			case "lead":
 				if who := one("leader", "", "d1", "d2", "d3"); w.machines[who] != nil || who == "" {
 					w.lead(who)
@@ -98,15 +98,15 @@ func TestNothingIsLostOrTwice(t *testing.T) {
 }
 
 // toggle begins or ends a problem.
-func (w *world) toggle(subject, text string) {
-	text = subject + ": " + text
+func (w *world) toggle(subject, code string) {
+	text := subject + ": " + code
 	at := slices.IndexFunc(w.problems, func(p health.Problem) bool { return p.Text == text })
 	if at >= 0 {
 		w.problems = slices.Delete(slices.Clone(w.problems), at, at+1)
 		return
 	}
 	w.problems = append(slices.Clone(w.problems), health.Problem{Verdict: health.Degraded, Subject: subject,
-		Text: text})
+		Code: health.Code(code), Text: text})
 }
 
 // retry has what nobody took go to whoever sends now.
