@@ -52,7 +52,7 @@ const (
 	// roleEvery is how often a director looks whether it is the one to send, and leaderless is how
 	// long it waits for a leader before others count. After its own start it waits for starting.
 	roleEvery  = time.Second
-	leaderless = 2 * time.Second
+	leaderless = roleEvery * 3 / 2 // two looks, even if the first was late
 	starting   = 15 * time.Second
 )
 
@@ -346,7 +346,7 @@ func (m *Messenger) conditions() {
 			if o.wrong == nil || kindOf(o) != kind {
 				continue
 			}
-			if name := o.channel() + " (" + o.wrong.Error() + ")"; o.by != "" {
+			if name := o.channel + " (" + o.wrong.Error() + ")"; o.by != "" {
 				relayed = append(relayed, name+", so "+o.by+" delivers them instead")
 			} else if isThrottled(o.wrong) {
 				throttled = append(throttled, name)
@@ -428,7 +428,7 @@ func (m *Messenger) relay(ctx context.Context, r receiver, msg alert.Message) (a
 			continue
 		}
 		a, err := relayThrough(ctx, api.NewMemberClient(d, m.cfg.Fleet.Direct(d)).Call,
-			Letter{r.place, r.wireName(), msg})
+			Letter{r.place, r.wireName, msg})
 		if err == nil && a.Error == "" {
 			return a.Answer, d.Name, nil
 		}
@@ -460,7 +460,7 @@ func (m *Messenger) Deliver(ctx context.Context, c *config.Config, l Letter) api
 	rules := alert.RulesOf(c)
 	a := api.Delivery{To: l.To}
 	list := receivers(&rules, m.cfg.Policy, m.mail, false)
-	if l.Place < 0 || l.Place >= len(list) || list[l.Place].wireName() != l.To {
+	if l.Place < 0 || l.Place >= len(list) || list[l.Place].wireName != l.To {
 		a.Error = "the recipient is not in this director's configuration"
 		return a
 	}

@@ -25,26 +25,17 @@ const (
 
 // receiver is somebody who gets messages.
 type receiver struct {
-	name   string // as it may be shown: "mail to ops@example.com", "slack hooks.slack.com"
-	place  int    // in the configuration, which all directors have
-	key    string // tells it from others; it has passwords
-	id     string // a digest of the destination, the same on all directors
-	hook   bool
-	limits webhook.Limits
-	wants  func(alert.Alert) bool
-	send   func(context.Context, alert.Message) (answer string, err error)
-}
-
-// wireName identifies the receiver in a Letter. Directors of all versions compare it, so it keeps
-// its original spelling.
-func (r receiver) wireName() string { return strings.Replace(r.name, " via ", " by ", 1) }
-
-// channel describes the receiver inside a sentence: "the slack webhook at hooks.slack.com".
-func (r receiver) channel() string {
-	if kind, host, _ := strings.Cut(r.name, " "); r.hook {
-		return "the " + kind + " webhook at " + host
-	}
-	return r.name
+	name string // as it may be shown: "mail to ops@example.com", "slack hooks.slack.com"
+	// wireName identifies it in a Letter. Directors of all releases compare it, so its spelling is fixed.
+	wireName string
+	channel  string // inside a sentence: "the slack webhook at hooks.slack.com"
+	place    int    // in the configuration, which all directors have
+	key      string // tells it from others; it has passwords
+	id       string // a digest of the destination, the same on all directors
+	hook     bool
+	limits   webhook.Limits
+	wants    func(alert.Alert) bool
+	send     func(context.Context, alert.Message) (answer string, err error)
 }
 
 // receivers are those of a configuration. For a test, each address is one.
@@ -59,7 +50,9 @@ func receivers(r *alert.Rules, policy *notify.Policy, relay *notify.RelayState, 
 			}
 		}
 		for _, b := range boxes {
-			list = append(list, receiver{place: len(list), name: "mail to " + strings.Join(b.To(), ", ") + " via " + b.Server(),
+			to := "mail to " + strings.Join(b.To(), ", ")
+			name := to + " via " + b.Server()
+			list = append(list, receiver{place: len(list), name: name, channel: name, wireName: to + " by " + b.Server(),
 				key: fmt.Sprintf("mail %+v", b), id: "mail", wants: r.Mails,
 				send: func(ctx context.Context, m alert.Message) (string, error) {
 					written := m.Time
@@ -72,8 +65,10 @@ func receivers(r *alert.Rules, policy *notify.Policy, relay *notify.RelayState, 
 	for _, h := range r.Webhooks {
 		// Without the position and the severity, so that a push that changes them keeps the queue.
 		key := fmt.Sprintf("%q", []string{h.Kind, h.URL, h.Secret, h.File})
-		list = append(list, receiver{place: len(list), name: h.Kind + " " + h.Host(), key: key, hook: true,
-			id: fmt.Sprintf("%.6x", sha256.Sum256([]byte(key))), limits: webhook.LimitsOf(h.Kind),
+		name := h.Kind + " " + h.Host()
+		list = append(list, receiver{place: len(list), name: name, wireName: name, key: key, hook: true,
+			channel: "the " + h.Kind + " webhook at " + h.Host(),
+			id:      fmt.Sprintf("%.6x", sha256.Sum256([]byte(key))), limits: webhook.LimitsOf(h.Kind),
 			wants: func(a alert.Alert) bool {
 				// A problem may have opened an incident while it was more severe than at its end.
 				resolves := a.Over && a.Kind == alert.Problem && webhook.LimitsOf(h.Kind).Stateful

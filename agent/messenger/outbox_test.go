@@ -111,8 +111,10 @@ cluster {
 
 // TestWireName checks that older directors still recognize the recipient of a relayed mail.
 func TestWireName(t *testing.T) {
-	r := receiver{name: "mail to a@example.com via 192.0.2.25:25"}
-	if got, want := r.wireName(), "mail to a@example.com by 192.0.2.25:25"; got != want {
-		t.Errorf("wireName() = %q, want %q", got, want)
+	const text = "global_defs {\n notification_email {\n a@example.com\n }\n smtp_server 192.0.2.25\n}\n"
+	c, _ := config.Parse("k.conf", config.Files{"k.conf": text}, config.Options{})
+	r := receivers(new(alert.RulesOf(c)), nil, nil, false)[0]
+	if got, want := r.wireName, "mail to a@example.com by 192.0.2.25:25"; got != want {
+		t.Errorf("wireName = %q, want %q", got, want)
 	}
 }

@@ -186,3 +186,37 @@ func TestNextSenderDeliversAlertBeforeItsResolve(t *testing.T) {
 		}
 	}
 }
+
+// The leader dies while one receiver has an alert and the request to another is still open.
+func TestNextSenderRepeatsAnUnansweredRequest(t *testing.T) {
+	var requests atomic.Int32
+	arrived, died := make(chan struct{}, 2), make(chan struct{})
+	slow := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		arrived <- struct{}{}
+		if requests.Add(1) == 1 {
+			<-died
+		}
+	}))
+	defer slow.Close()
+	defer close(died)
+	rules := alert.Rules{Webhooks: []config.Webhook{{Kind: "json", URL: newMockService(t, "json").url},
+		{Kind: "json", URL: slow.URL}}}
+	down := serverAlert(1, false)
+	successor := testMessenger(t, rules, nil, nil)
+	leader := testMessenger(t, rules, []alert.Told{{Alert: down, State: down.Severity, At: time.Now()}}, successor)
+	leader.setRole(t.Context(), true)
+	leader.post(t.Context(), worded{1, messageOf(down)})
+	<-arrived
+	leader.take(t.Context(), <-leader.input)
+	leader.share()
+	for _, o := range leader.boxes {
+		o.stop()
+	}
+
+	successor.setRole(t.Context(), true)
+	select {
+	case <-arrived:
+	case <-time.After(30 * time.Second):
+		t.Fatal("the alert is lost")
+	}
+}

@@ -30,7 +30,8 @@ func (m *Messenger) role(ctx context.Context) role {
 	if now.Etcd != nil && m.wanted.Load() { // there are no heartbeats between the members
 		away = m.unreached(ctx)
 	}
-	if now.HasQuorum && now.Leader != 0 && !slices.Contains(away, now.Leader) {
+	// With etcd, a lost leader keeps its title for a while. With Raft, quorum proves that it is heard.
+	if now.HasQuorum && now.Leader != 0 && (now.Etcd == nil || !slices.Contains(away, now.Leader)) {
 		if m.led = began; len(away) == 0 {
 			m.whole = began
 			return role{sends: now.Leader == self}
