@@ -47,6 +47,8 @@ type Error struct {
 	// under which it can rejoin.
 	Dropped string `json:"dropped,omitempty"`
 	JoinAs  string `json:"join_as,omitempty"`
+	// LocalHint says that Hint already covers changes with --local.
+	LocalHint bool `json:"-"`
 
 	alone string // the name of a host whose clusterd belongs to no cluster
 }

@@ -207,6 +207,9 @@ func (c *schedule) checkStatus(st *health.Status, repaired bool) (named bool) {
 // checkMove compares the explanation of a takeover with the faults of the two directors involved. It returns
 // whether a fault caused the move.
 func (c *schedule) checkMove(from string, took node.Entry, story *why.Story) (byFault bool) {
+	if story.Transition.To == "MASTER" { // it skips an owner that gave way at once
+		took = story.Transition
+	}
 	at, before := time.Duration(took.Time.UnixNano())-epoch, ""
 	for _, e := range c.w.Journal() {
 		if e.Kind == EventReport && e.Entry.Event == node.EventVRRPMaster && e.At < at && e.Host != took.Node {
@@ -223,8 +226,11 @@ func (c *schedule) checkMove(from string, took node.Entry, story *why.Story) (by
 			return false
 		}
 	}
-	// That the new owner has the higher priority is true of each preemption, but explains no fault.
-	if len(story.Cause.Reasons) > 0 && (took.Reason != "preempt" || !slices.Equal(story.Cause.Reasons, reasons(problem.Priority))) {
+	// These two are true in themselves, but explain no fault.
+	preferred := slices.Equal(story.Cause.Reasons, reasons(problem.Priority)) &&
+		(took.Reason == "preempt" || slices.Index(c.nodes, took.Node) < slices.Index(c.nodes, before))
+	expired := slices.Equal(story.Cause.Reasons, reasons(problem.LeaseLost)) && story.Cause.Director == before
+	if len(story.Cause.Reasons) > 0 && !preferred && !expired {
 		c.isFalse("%s explains the takeover of %s at %v by %+v: %s", from, took.Node, at, story.Cause, story.Because)
 	}
 	return false

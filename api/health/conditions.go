@@ -74,6 +74,10 @@ func (s *Status) mergeConditions(reports []Report) {
 			api.CompareBool(last(a), last(b)))
 	})
 	for _, f := range all {
+		if len(f.on) == 1 && f.Kind.Subject() == node.EventVRRPMaster.Subject() {
+			// These texts also mention other directors, and the reader may be logged in to one of those.
+			f.Text = strings.ReplaceAll(f.Text, "this director", f.on[0])
+		}
 		subject, text, todo := f.words()
 		if f.Kind == node.EventVRRPOtherDaemon && len(owners) > 0 {
 			todo = strings.Replace(todo, node.OwnerLast, "", 1)
@@ -168,10 +172,6 @@ func named(c node.Condition, name string) string {
 // words say on which directors it is so, and where to mend it.
 func (f finding) words() (subject, text, todo string) {
 	on := strings.Join(f.on, ", ")
-	if len(f.on) == 1 && f.Kind.Subject() == node.EventVRRPMaster.Subject() {
-		// These texts also mention other directors, and the reader may be logged in to one of those.
-		f.Text = strings.ReplaceAll(f.Text, "this director", on)
-	}
 	subject, text, todo = on, on+": "+f.Text, f.Todo
 	if f.Subject != "" && f.Kind != node.EventLinkLoss {
 		subject, text = f.Subject, fmt.Sprintf("%s on %s: %s", f.Subject, on, f.Text)

@@ -50,6 +50,9 @@ func (p Problem) Keys() (keys []Key) {
 	}
 	for _, name := range p.On {
 		k := Key{Code: p.Code, Case: p.Case, Subject: p.Subject, Director: name}
+		if p.Code == Code(node.EventVRRPOtherDaemon) {
+			k.Case = "" // it only selects the remedy
+		}
 		if p.Subject == strings.Join(p.On, ", ") {
 			k.Subject = name
 		}

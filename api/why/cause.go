@@ -54,8 +54,12 @@ func (p *past) conclude(s *Story, t node.Entry, left *node.Entry, old string, un
 		s.Cause = problem.Because(t.Node, problem.OtherDaemon)
 		s.Because = t.Node + ": clusterd took over from another VRRP daemon on that host, such as keepalived"
 	case silence && left != nil && outranked(*left) && !left.Time.After(t.Time): // as with leases
-		s.Cause = problem.Because(t.Node, problem.Priority)
-		s.Because = fmt.Sprintf("%s has the higher priority, so %s yielded to it", t.Node, old)
+		if to := p.sender(*left); to != t.Node && to != "" {
+			s.Because = fmt.Sprintf("%s yielded to %s, which did not take over", old, to)
+		} else {
+			s.Cause = problem.Because(t.Node, problem.Priority)
+			s.Because = fmt.Sprintf("%s has the higher priority, so %s yielded to it", t.Node, old)
+		}
 	case silence:
 		if s.Cause, s.Because = p.guess(t, old); t.Facts.Case == vrrp.CaseNoPing { // vrrp.silent was rate-limited
 			s.Because = t.Node + ": " + t.Detail
@@ -116,6 +120,11 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 	case e.Event == node.EventClusterNoQuorum:
 		is(problem.Partition)
 		c.Peer, text = t.Node, "it kept running, but the network cut it off from "+t.Node
+		if p.oneWay(t, old) {
+			is(problem.Firewall, problem.Partition)
+			text = "it kept running, but traffic between it and " + t.Node + " passed in one direction only. " +
+				"Either a firewall or the network dropped the rest"
+		}
 	case e.Event == node.EventWorkerDied:
 		is(problem.WorkerDied)
 		if n, span := p.deaths(e); n >= crashLoop {

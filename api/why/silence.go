@@ -57,12 +57,30 @@ func (p *past) absence(t node.Entry, old string) *node.Entry {
 			return &p.Entries[k]
 		case e.Event == node.EventClusterNoQuorum && e.Time.Sub(t.Time) < noticeSpan && !p.restarted(old, silent, e.Time) &&
 			p.stallAt(old, t.Time) == nil && !p.linkLost(old, silent, e.Time):
-			return &p.Entries[k]
+			return cmp.Or(p.filteredDuring(e, t), &p.Entries[k])
 		case end.IsZero() && e.Time.After(t.Time) && (e.Event.Subject() == "vrrp" || isStart(e)):
 			end = e.Time.Add(noticeSpan) // it is running again
 		}
 	}
 	return nil
+}
+
+// filteredDuring returns a director's report that its firewall drops adverts, while it had lost cluster quorum.
+func (p *past) filteredDuring(lost, t node.Entry) *node.Entry {
+	return p.between(lost.Node, lost.Time.Add(-noticeSpan), t.Time.Add(causeSpan), func(e node.Entry) bool {
+		return e.Event == node.EventVRRPFiltered && e.To != "over" && !over(p.Entries[slices.Index(p.Entries, lost):], lost, e.Time)
+	})
+}
+
+// oneWay reports whether adverts still passed between the two owners at the takeover t.
+func (p *past) oneWay(t node.Entry, old string) bool {
+	const twoAdverts = 2500 * time.Millisecond
+	heard := func(by, from string) bool {
+		return p.between(by, t.Time.Add(-time.Second), t.Time.Add(twoAdverts), func(e node.Entry) bool {
+			return (e.Event == node.EventVRRPLowerPriority || outranked(e)) && p.sender(e) == from
+		}) != nil
+	}
+	return t.Reason == "priority-zero" || heard(old, t.Node) || heard(t.Node, old)
 }
 
 // covers reports whether a stall, which is logged when it ends, was in progress within a span before a time.
@@ -127,15 +145,15 @@ func (p *past) sender(e node.Entry) string {
 
 // lostAt reports whether e, a report of lost adverts, explains the takeover t from old. It must belong to
 // the tenure that t ended, and old must have kept advertising. A report after the move shows that it did,
-// unless old restarted in between.
+// unless old restarted in between, or an advert got through.
 func (p *past) lostAt(e, t node.Entry, old string) bool {
 	switch {
 	case t.Reason == "priority-zero":
 		return false
 	case e.Time.After(t.Time):
 		return !slices.ContainsFunc(p.Entries, func(o node.Entry) bool {
-			return o.Node == old && o.Event == node.EventConfigApplied && o.First && o.Time.After(t.Time) &&
-				o.Time.Before(e.Time)
+			received := o.Node == t.Node && outranked(o) && o.Facts.Case != vrrp.CaseUnheard
+			return (o.Node == old && isStart(o) || received) && o.Time.After(t.Time) && o.Time.Before(e.Time)
 		})
 	}
 	return p.livedOn(old, t) && !slices.ContainsFunc(p.reigns(), func(r reign) bool {
@@ -156,7 +174,7 @@ func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 		return problem.Because(old, problem.Killed, problem.HostDown), "adverts from " + old + " stopped, and " +
 			p.whyMissing(old)
 	}
-	c.Reasons = []problem.Reason{problem.HostDown, problem.Stalled, problem.Partition, problem.LinkDown}
+	c.Reasons = []problem.Reason{problem.HostDown, problem.Stalled, problem.Partition, problem.LinkDown, problem.Firewall}
 	if !silent || t.Facts.Case != vrrp.CaseNoPing {
 		c.Reasons = append(c.Reasons, problem.Killed)
 	}

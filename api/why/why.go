@@ -14,6 +14,7 @@ import (
 	"quorate/internal/problem"
 	"quorate/internal/released"
 	"quorate/node"
+	"quorate/vrrp"
 )
 
 // Story is why a virtual address moved last, from what all directors remember.
@@ -150,6 +151,10 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 	p.states, p.passing = withoutPassing(withoutAdoptions(states), es)
 	states = p.states
 	t, left, old := p.lastMove()
+	if left != nil && t.Reason == "master-down" && t.Facts.Case != vrrp.CaseNoPing && !outranked(*left) &&
+		!slices.Contains([]string{"stall", "no-lease", "mute", "sync-group"}, left.Reason) && beginning(es, *left).Time.After(t.Time) {
+		left = nil // its adverts had been missing for seconds by then
+	}
 	unknown := p.unknownBefore(t, old)
 	if unknown {
 		left, old = nil, ""
@@ -235,6 +240,11 @@ func undone(ev *api.Events, t node.Entry, old string) *Story {
 
 // explainAt explains how a director became owner at a given time. Transitions from end on are left out.
 func explainAt(ev *api.Events, instance, owner string, at, end time.Time) (*Story, error) {
+	if quit := find(ev.Entries, func(e node.Entry) bool {
+		return e.Node == owner && e.Instance == instance && e.From == "MASTER" && e.Time.After(at)
+	}); quit != nil && !GaveWay(*quit) && quit.Time.Before(end) {
+		end = quit.Time
+	}
 	was := *ev
 	was.Entries = slices.DeleteFunc(slices.Clone(ev.Entries), func(e node.Entry) bool {
 		// Other later events tell whether the previous owner kept running.

@@ -90,8 +90,8 @@ func (mgr *Manager) Get() (storage.Store, error) {
 // Explain converts an error for the API. If quorum is missing, it adds how to make changes without it.
 func (mgr *Manager) Explain(err error) *api.Error {
 	e := *api.AsError(err)
-	if st := mgr.Current(); e.Code == api.CodeNoQuorum && (st == nil || !st.Status().HasQuorum) &&
-		!strings.Contains(e.Hint, "--local") {
+	if st := mgr.Current(); e.Code == api.CodeNoQuorum && (st == nil || !st.Status().HasQuorum) && !e.LocalHint {
+		e.LocalHint = true
 		e.Hint = strings.TrimPrefix(e.Hint+". Without quorum, you can still change a single director: "+
 			"log in to it and add --local (see clusterctl local --help)", ". ")
 	}

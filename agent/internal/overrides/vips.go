@@ -161,6 +161,7 @@ func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
 		}
 	}
 	if len(electing) != 1 {
+		e.LocalHint = true
 		e.Hint += "To move a director's VIPs anyway, run on that director: clusterctl drain --local"
 	} else {
 		e.Hint += "Keep clusterd running on " + electing[0] + ", because it may be the only director that " +
