@@ -204,6 +204,7 @@ func (d *daemon) linkEvent(w node.Watch) node.Link {
 
 // claim is a host that says by ARP or neighbour discovery that it has an address.
 type claim struct {
+	what string // an announcement must not hide the reply that follows it
 	addr netip.Addr
 	mac  wire.MAC
 }
@@ -213,7 +214,7 @@ const claimPause = 200 * time.Millisecond
 
 // claimed tells the process that somebody else says it has one of our VIPs, as the driver's packet
 // socket does.
-func (d *daemon) claimed(n *kernel.NIC, key claim, what string) {
+func (d *daemon) claimed(n *kernel.NIC, key claim) {
 	p := d.proc
 	if p == nil || !n.Listening() || key.mac == n.MAC || d.conf == nil ||
 		!slices.ContainsFunc(d.conf.Instances, func(i *config.Instance) bool { return i.Has(key.addr) }) {
@@ -226,7 +227,7 @@ func (d *daemon) claimed(n *kernel.NIC, key claim, what string) {
 		p.claims = map[claim]time.Duration{}
 	}
 	p.claims[key] = d.w.Now()
-	d.feed(node.Claimed{Interface: n.Name, Addr: key.addr, MAC: key.mac, What: what})
+	d.feed(node.Claimed{Interface: n.Name, Addr: key.addr, MAC: key.mac, What: key.what})
 }
 
 // sendAdvert sends an advert unless the packet filter drops it.

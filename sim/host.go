@@ -204,7 +204,7 @@ func (h userspace) Announced(vip netip.Addr) {
 }
 
 func (h userspace) Claimed(n *kernel.NIC, addr netip.Addr, mac wire.MAC, packet string) {
-	h.d.claimed(n, claim{addr, mac}, packet)
+	h.d.claimed(n, claim{packet, addr, mac})
 }
 
 // NeighbourChanged logs a client's entries for VIPs.

@@ -75,7 +75,7 @@ type lookout struct {
 	m    node.Lookout
 	wake sched.Alarm
 	// heard is when the process was told of who sends adverts from an address.
-	heard map[sender]time.Duration
+	heard map[sender]heardSender
 }
 
 // sender is who sends adverts for a virtual router.
@@ -125,6 +125,9 @@ func (d *daemon) lookAgain(p *process) {
 	}
 }
 
+// heardSender is when a sender was last reported, and the growing pause until the next report.
+type heardSender struct{ at, pause time.Duration }
+
 // hearsOf tells of the Ethernet address of whoever sends adverts, as the driver's monitor does.
 func (d *daemon) hearsOf(n *kernel.NIC, f wire.Frame) {
 	if d.proc == nil || d.proc.paused || !d.ours || d.store == nil {
@@ -133,13 +136,14 @@ func (d *daemon) hearsOf(n *kernel.NIC, f wire.Frame) {
 	p := vrrp.Packet{Payload: f.Payload}
 	vrid, version, _ := p.VRID()
 	l, from := &d.proc.lookout, sender{f.IP.Src, vrid}
-	if at, ok := l.heard[from]; ok && d.w.Now()-at < node.HeardEvery {
+	last := l.heard[from]
+	if d.w.Now()-last.at < last.pause {
 		return
 	}
 	if l.heard == nil {
-		l.heard = map[sender]time.Duration{}
+		l.heard = map[sender]heardSender{}
 	}
-	l.heard[from] = d.w.Now()
+	l.heard[from] = heardSender{d.w.Now(), min(max(2*last.pause, time.Second), node.HeardEvery)}
 	priority, _ := p.Priority()
 	d.feed(node.Heard{Interface: n.Name, MAC: f.Src, Src: f.IP.Src, Dst: f.IP.Dst, VRID: vrid,
 		Version:  version,

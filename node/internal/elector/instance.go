@@ -42,7 +42,9 @@ type instance struct {
 	start startup
 	host  instanceHost
 	fence leaseDeadline
-	other otherOwner
+
+	listensSince time.Duration // when it last left INIT or FAULT
+	other        otherOwner
 	// continued: a keepalived on this host carries on with the instance. It has run its own scripts,
 	// and a stop script here would undo their work.
 	continued bool

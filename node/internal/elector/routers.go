@@ -223,6 +223,9 @@ func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 		r.missed = 0
 		return
 	}
+	if before <= i.listensSince {
+		before = 0 // the instance could not have received that advert
+	}
 	// The monitor does not check signatures. With auth_hmac an advert is therefore believed only while
 	// this director has no majority, which cannot be forged.
 	believed := e.peers.Members.Name(r.Heard.Src) != "" && (i.cfg.AuthHMAC == nil || e.peers.Members[0].Doubtful)

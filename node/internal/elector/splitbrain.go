@@ -139,7 +139,7 @@ func (i *instance) reportPastSplitBrain(e *Elector, with string, r event.Tenure)
 	}
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf(
-			"%[1]s. It began during a network partition, when %[3]s took over (reason %[4]s). It ended %[2]v ago",
+			"%[1]s. It began while the two could not reach each other, when %[3]s took over (reason %[4]s). It ended %[2]v ago",
 			i.splitBrainText(), spell(r.Ended), d.later, d.cause)})
 }
 

@@ -39,6 +39,12 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	if t.To == vrrp.Master && (t.Reason == vrrp.ReasonMasterDown || t.Reason == vrrp.ReasonPriorityZero) {
 		i.peers.Announce(e.now)
 	}
+	if t.Reason == vrrp.ReasonMasterDown && t.Facts.Peer.IsValid() && e.can.Ask {
+		e.emit(event.RefreshHeard{Interface: i.cfg.Interface.V}) // this host's firewall may be the cause
+	}
+	if t.From == vrrp.Init || t.From == vrrp.Fault {
+		i.listensSince = e.now
+	}
 	e.sync.again = e.sync.again || t.To == vrrp.Backup &&
 		(t.From == vrrp.Fault || t.Reason == vrrp.ReasonStall)
 	kind := event.EventKind("vrrp." + strings.ToLower(t.To.String()))
