@@ -12,6 +12,7 @@ import (
 // past is what the journals say of one instance.
 type past struct {
 	*api.Events
+	whole   []node.Entry // also those after the move that is being explained
 	states  []node.Entry // its changes of state that have moved something
 	passing []node.Entry // takeovers that were over at once, see withoutPassing
 }

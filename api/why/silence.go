@@ -76,9 +76,10 @@ func (p *past) filteredDuring(lost, t node.Entry) *node.Entry {
 func (p *past) oneWay(t node.Entry, old string) bool {
 	const twoAdverts = 2500 * time.Millisecond
 	heard := func(by, from string) bool {
-		return p.between(by, t.Time.Add(-time.Second), t.Time.Add(twoAdverts), func(e node.Entry) bool {
-			return (e.Event == node.EventVRRPLowerPriority || outranked(e)) && p.sender(e) == from
-		}) != nil
+		return slices.ContainsFunc(p.whole, func(e node.Entry) bool {
+			return e.Node == by && !e.Time.Before(t.Time.Add(-time.Second)) && e.Time.Sub(t.Time) < twoAdverts &&
+				(e.Event == node.EventVRRPLowerPriority || outranked(e)) && p.sender(e) == from
+		})
 	}
 	return t.Reason == "priority-zero" || heard(old, t.Node) || heard(t.Node, old)
 }
@@ -151,7 +152,7 @@ func (p *past) lostAt(e, t node.Entry, old string) bool {
 	case t.Reason == "priority-zero":
 		return false
 	case e.Time.After(t.Time):
-		return !slices.ContainsFunc(p.Entries, func(o node.Entry) bool {
+		return !slices.ContainsFunc(p.whole, func(o node.Entry) bool {
 			received := o.Node == t.Node && outranked(o) && o.Facts.Case != vrrp.CaseUnheard
 			return (o.Node == old && isStart(o) || received) && o.Time.After(t.Time) && o.Time.Before(e.Time)
 		})

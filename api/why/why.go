@@ -60,7 +60,7 @@ func isState(e node.Entry) bool { return e.From != "" && e.Event.Subject() == "v
 // Explain explains the last move of an instance or sync group, or the last loss of a service. before is
 // how much of what went before the move to show. Without a name it is the last move of all.
 func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) {
-	return explain(withFacts(ev), name, before, true)
+	return explain(withFacts(ev), name, before, nil)
 }
 
 // withFacts returns a copy of ev in which the entries of earlier releases have typed facts too.
@@ -82,11 +82,13 @@ const maxAnnotated = 100
 // Annotate adds the cause of the last move to each VIP of a status, so that all views show the one of Explain.
 func Annotate(st *health.Status, ev *api.Events) {
 	ev = withFacts(ev)
-	ev.Entries = slices.DeleteFunc(ev.Entries, func(e node.Entry) bool { return e.Event.IsNoise() })
+	ev.Entries = slices.DeleteFunc(ev.Entries, func(e node.Entry) bool {
+		return e.Event.IsNoise() && e.Event != node.EventVRRPLowerPriority
+	})
 	stories := map[string]*Story{}
 	for _, e := range slices.Backward(ev.Entries) {
 		if _, seen := stories[e.Instance]; !seen && isState(e) && len(stories) < maxAnnotated {
-			stories[e.Instance], _ = explain(ev, e.Instance, 0, true)
+			stories[e.Instance], _ = explain(ev, e.Instance, 0, nil)
 		}
 	}
 	for k := range st.VIPs {
@@ -102,8 +104,8 @@ func Annotate(st *health.Status, ev *api.Events) {
 	}
 }
 
-// explain implements Explain. latest is false for an earlier move, whose later transitions ev leaves out.
-func explain(ev *api.Events, name string, before time.Duration, latest bool) (*Story, error) {
+// explain implements Explain. For an earlier move, ev leaves out the later transitions, and whole has them.
+func explain(ev *api.Events, name string, before time.Duration, whole *api.Events) (*Story, error) {
 	ev, name = renamed(ev, name)
 	es := ev.Entries
 	if name == "" {
@@ -147,7 +149,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		}
 		return nil, notFound(ev, fmt.Sprintf("no state change found for %q; %s", name, hint))
 	}
-	p := past{Events: ev}
+	p := past{Events: ev, whole: cmp.Or(whole, ev).Entries}
 	p.states, p.passing = withoutPassing(withoutAdoptions(states), es)
 	states = p.states
 	t, left, old := p.lastMove()
@@ -191,7 +193,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 	if unknown {
 		s.Because += "; the previous owner is unknown, because events from " + missing(ev, "") + " are missing"
 	}
-	if latest {
+	if whole == nil {
 		p.addLaterEvents(s)
 		if n := p.movesUntil(t.Time); n > flapMoves {
 			s.Because += fmt.Sprintf("; the VIP is flapping (at least %d moves in %.0f minutes)", n,
@@ -251,7 +253,7 @@ func explainAt(ev *api.Events, instance, owner string, at, end time.Time) (*Stor
 		return isState(e) && e.Instance == instance && (e.Time.After(at.Add(api.MoveSpan)) || !e.Time.Before(end) ||
 			e.Time.After(at) && (e.Node == owner && e.From == "MASTER" || e.To == "MASTER" && e.Time.Sub(at) >= passingSpan))
 	})
-	return explain(&was, instance, 0, false)
+	return explain(&was, instance, 0, ev)
 }
 
 // Takeover explains an earlier move, given the entry in which its new owner became MASTER.
