@@ -30,8 +30,7 @@ func (s *Status) unreachable(r Report, reports []Report) Problem {
 	case r.Failure == problem.NotListening:
 		p.Cause = problem.Because(name, problem.Stopped, problem.Killed, problem.WorkerDied, problem.Firewall)
 	case r.Echo == EchoAnswered:
-		p.Cause.Reasons = []problem.Reason{problem.Stalled, problem.Firewall}
-		p.fix(name, "systemctl", "restart", "clusterd")
+		p.Cause.Reasons = []problem.Reason{problem.Stalled, problem.Firewall} // no one command helps with both
 	default:
 		p.Cause.Reasons = []problem.Reason{problem.HostDown, problem.LinkDown, problem.Partition, problem.Stalled,
 			problem.Firewall}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/api"
@@ -134,7 +135,7 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 	case isState(e) && outranked(e):
 		c = problem.Because(p.sender(e), problem.Priority)
 	case isState(e) && e.Reason == "fault-cleared":
-		is(problem.CheckRecovered, problem.LinkUp)
+		is(p.recoveries(e)...)
 	case isState(e) && reasons[e.Reason] != "":
 		is(reasons[e.Reason])
 	case reasons[string(e.Event)] != "":
@@ -150,6 +151,19 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 		c.Generation, text = by.Generation, text+"; it began failing when "+generation(*by)+" was applied"
 	}
 	return c, e.Node + ": " + text
+}
+
+// recoveries returns what may have ended a FAULT at e, if no tracker's event has the same cause.
+func (p *past) recoveries(e node.Entry) []problem.Reason {
+	for _, o := range slices.Backward(p.Entries) {
+		if o.Node == e.Node && o.Instance == e.Instance && o.To == "FAULT" && o.Time.Before(e.Time) {
+			if reasons[o.Reason] == problem.LinkDown {
+				return []problem.Reason{problem.LinkUp}
+			}
+			break
+		}
+	}
+	return []problem.Reason{problem.CheckRecovered, problem.LinkUp}
 }
 
 // override explains a move that an operator asked for.

@@ -81,6 +81,9 @@ const (
 func (p *past) movesUntil(end time.Time) (n int) {
 	list := slices.CompactFunc(p.reigns(), func(a, b reign) bool { return a.who == b.who })
 	for k := len(list) - 1; k > 0 && end.Sub(list[k].at) <= flapSpan; k-- {
+		if list[k].at.Sub(list[0].at) < passingSpan {
+			break // the first election, in which the directors start at slightly different times
+		}
 		if !p.requested(list[k-1], list[k]) {
 			n++
 		} else if n == 0 {

@@ -45,7 +45,9 @@ With --check, print only the overall state and exit like a monitoring plugin:
 			if err != nil {
 				return err
 			}
-			return c.Print(st, func(w io.Writer) { showStatus(w, st, view{relative: c.TTY, color: c.UseColor()}) })
+			return c.Print(st, func(w io.Writer) {
+				showStatus(w, st, view{relative: c.TTY, color: c.UseColor(), width: c.OutWidth})
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&check, "check", false, "print one line and set the exit code, for monitoring")

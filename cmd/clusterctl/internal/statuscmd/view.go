@@ -36,7 +36,18 @@ func fit(w io.Writer, lines, n int, draw func(w io.Writer, n int)) {
 type view struct {
 	relative bool // times as "2d4h" instead of instants
 	color    bool
+	width    int // of the terminal; 0 for a file
+	omits    omission
 }
+
+// omission is what a status leaves out so that a problem fits the screen. Each includes those before it.
+type omission int
+
+const (
+	omitNothing omission = iota
+	omitNotes            // the takeover timing, and what other lines imply
+	omitNodes            // the problems name each director that is not ready
+)
 
 // verdictLine is the first line of a status: the verdict and, unless it is healthy, the worst problem.
 func verdictLine(s *health.Status) string {
@@ -53,8 +64,20 @@ func verdictLine(s *health.Status) string {
 	return console.Clean(v)
 }
 
-// showStatus prints the verdict first and the problems last, next to the prompt.
+// showStatus prints as much as keeps the verdict on the screen, or everything if it cannot stay there.
 func showStatus(w io.Writer, s *health.Status, v view) {
+	for short := v; v.width > 0 && short.omits <= omitNodes; short.omits++ {
+		var b strings.Builder
+		if short.status(console.Wrapped(&b, v.width), s); strings.Count(b.String(), "\n") < screenLines {
+			v = short
+			break
+		}
+	}
+	v.status(w, s)
+}
+
+// status prints the verdict first and the problems last, next to the prompt.
+func (v view) status(w io.Writer, s *health.Status) {
 	console.Say(w, "%s\n", v.paint(s.Verdict, verdictLine(s)))
 	if s.Removed {
 		console.Say(w, "-> %s\n", s.Problems[0].Todo)
@@ -102,16 +125,18 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 	} else {
 		console.Fields(w, "cluster  ", s.Cluster, fmt.Sprintf("%d/%d nodes ready", ready, len(s.Nodes)), quorum, gen)
 	}
-	if !s.Quorum {
+	if !s.Quorum && v.omits < omitNotes {
 		console.Say(w, "%s\n", v.paint(health.Degraded,
 			fmt.Sprintf("NO QUORUM: showing the local view of %s; changes need --local", s.From)))
 	}
 	v.vips(w, s)
-	takeover.Show(w, takeover.FromStatus(s), v.relative)
+	if v.omits < omitNotes {
+		takeover.Show(w, takeover.FromStatus(s), v.relative)
+	}
 	v.routes(w, s)
 	showNeighbors(w, s)
 	v.services(w, s)
-	if s.Standalone == "" {
+	if s.Standalone == "" && v.omits < omitNodes {
 		v.nodes(w, s)
 	}
 	if len(s.Problems) > 0 {
@@ -318,7 +343,9 @@ func (v view) nodes(w io.Writer, s *health.Status) {
 			n.Faults, gen, n.Role, n.Address, version(n.Version))
 	}
 	_ = tw.Flush()
-	console.Say(w, "(VRRP column: number of instances in M = MASTER, B = BACKUP, F = FAULT)\n")
+	if v.omits < omitNotes {
+		console.Say(w, "(VRRP column: number of instances in M = MASTER, B = BACKUP, F = FAULT)\n")
+	}
 }
 
 // mixedVersions reports whether the reachable directors run different versions, as during an upgrade.
