@@ -119,6 +119,8 @@ type WorkerStatus struct {
 	// ARPs is how many gratuitous ARPs and unsolicited neighbour advertisements it has sent.
 	ARPs     uint64 `json:"arps,omitempty"`
 	Restarts int    `json:"restarts,omitempty"` // in the last ten minutes
+	// Gone says that the last process that reported has ended, and is set only if the worker is not Alive.
+	Gone bool `json:"gone,omitempty"`
 }
 
 // Runs says whether the worker runs generation n or a later one.

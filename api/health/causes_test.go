@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"quorate/api/apitest"
 	"quorate/api/health"
+	"quorate/internal/problem"
 )
 
 func reports(t *testing.T, input string) []health.Report {
@@ -34,5 +36,15 @@ func TestFailedStoreSuppressesGuesses(t *testing.T) {
 		if !strings.Contains(got, c.want) || strings.Contains(got, c.not) {
 			t.Errorf("%s: want %q and no %q: %s", c.name, c.want, c.not, got)
 		}
+	}
+}
+
+// A worker that dies before it can report is not hung, and a restart of clusterd would not help.
+func TestWorkerThatNeverComesUp(t *testing.T) {
+	list := reports(t, "node d1\nnode d2\nnode d3")
+	w := &list[0].Status.Workers[0]
+	w.Alive, w.Gone, w.Seen = false, true, apitest.Now.Add(-time.Minute)
+	if p := health.Merge("d2", list, apitest.Now).Problems[0]; p.Code != problem.CrashLoop || p.Remedies != nil {
+		t.Errorf("got %+v", p)
 	}
 }

@@ -19,11 +19,15 @@ func (s *Status) checkWorker(n *NodeLine, w api.WorkerStatus, reports []Report) 
 	note := func(code Code, text, todo string, reasons ...problem.Reason) *Problem {
 		return s.impair(n, code, "the "+w.Worker+" worker "+text, todo).as(w.Worker).of(n.Name, reasons...)
 	}
+	deaths := log + " | grep -B20 'worker died'; if the worker was killed by signal 9, check for an OOM " +
+		"kill: journalctl -k | grep -i 'out of memory'"
 	switch {
 	case w.Crashes() && (w.Alive || !w.Seen.IsZero()): // it may be waiting for its next start
 		note(problem.CrashLoop, fmt.Sprintf("keeps crashing: it was restarted repeatedly in the last %v", api.StartsSpan),
-			log+" | grep -B20 'worker died'; if the worker was killed by signal 9, check for an OOM "+
-				"kill: journalctl -k | grep -i 'out of memory'", problem.Crashing)
+			deaths, problem.Crashing)
+	case w.Gone: // a successor starts at once, and normally reports within a second
+		note(problem.CrashLoop, "died, and has not come up again since "+w.Seen.UTC().Format("15:04:05 UTC"),
+			deaths, problem.Crashing, problem.WorkerDied)
 	case !w.Alive && w.Seen.IsZero():
 		note(problem.WorkerHung, "has not reported yet", log)
 	case !w.Alive:

@@ -1,6 +1,8 @@
 package workers
 
 import (
+	"errors"
+	"syscall"
 	"time"
 
 	"quorate/api"
@@ -52,11 +54,12 @@ func (w *worker) status(now time.Time) api.WorkerStatus {
 	if w.beats {
 		timeout = aliveFor
 	}
+	alive := !w.seen.IsZero() && now.Sub(w.seen) < timeout
 	return api.WorkerStatus{Restarts: w.restarts(now), Worker: w.name, PID: w.pid, Seen: w.seen,
 		Applied: w.applied, Failed: w.failed, Error: w.err, Late: w.report.Late, Spare: w.report.Spare, Keys: w.report.Keys,
 		ARPs:     w.report.ARPs,
 		Reported: w.report.Generation,
-		Alive:    !w.seen.IsZero() && now.Sub(w.seen) < timeout}
+		Alive:    alive, Gone: !alive && w.pid != 0 && errors.Is(syscall.Kill(w.pid, 0), syscall.ESRCH)}
 }
 
 // observe applies a message, and reports whether it completes a status report.
