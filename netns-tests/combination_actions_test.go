@@ -119,7 +119,7 @@ func restartWorker(name string) func(*combinedSite, *rand.Rand) {
 }
 
 func (s *combinedSite) powerOn(d string) {
-	s.judge.step("boot "+d, s.failback(), func() {
+	s.judge.step("boot "+d, s.failback().because("started", d), func() {
 		s.boot(d)
 		s.judge.watch(d)
 		s.startDaemon(d)
@@ -128,7 +128,8 @@ func (s *combinedSite) powerOn(d string) {
 
 func (s *combinedSite) reboot(*rand.Rand) {
 	d := s.owner()
-	s.judge.step("shut down "+d, promise{outage: handOver, to: anyOther, only: s.usedBy(d), lasts: true}, func() {
+	p := promise{outage: handOver, to: anyOther, only: s.usedBy(d), lasts: true}
+	s.judge.step("shut down "+d, p.because("stopped", d), func() {
 		s.stopDaemon(d)
 		s.powerOff(d)
 	})
@@ -143,8 +144,8 @@ func (s *combinedSite) losePower(*rand.Rand) {
 	case clustered(s.combination) && s.has(lvsVIP) && !s.has(withNotify, withNopreempt):
 		outage = fastDown
 	}
-	s.judge.step("cut the power of "+d, promise{outage: outage, to: anyOther, only: s.usedBy(d), lasts: true},
-		func() { s.powerOff(d) })
+	p := promise{outage: outage, to: anyOther, only: s.usedBy(d), lasts: true}
+	s.judge.step("cut the power of "+d, p.because("host-down", d), func() { s.powerOff(d) })
 	s.powerOn(d)
 }
 
@@ -175,16 +176,18 @@ func (s *combinedSite) drain(r *rand.Rand) {
 	d, on := s.owner(), s.running()[r.IntN(len(s.running()))]
 	p, used := s.planned(anyOther), s.usedBy(d)
 	p.lasts, p.only = true, func(v siteVIP) bool { return v.instance != "" && used(v) }
-	s.judge.step("drain "+d, p, func() { s.ctl(on, "drain", d, "--yes") })
-	s.judge.step("undrain "+d, s.failback(), func() { s.ctl(on, "undrain", d) })
+	s.judge.step("drain "+d, p.because("drain", d), func() { s.ctl(on, "drain", d, "--yes") })
+	s.judge.step("undrain "+d, s.failback().because("undrain", d), func() { s.ctl(on, "undrain", d) })
 }
 
 func (s *combinedSite) failOver(r *rand.Rand) {
 	to, v := s.backup(r), s.vips()[0]
 	p := s.planned(to)
 	p.lasts, p.only = true, func(o siteVIP) bool { return o == v || o.instance != "" && s.has(withGroup) }
-	s.judge.step("failover to "+to, p, func() { s.ctl(s.operator(), "failover", v.addr.String(), "--to", to, "--yes") })
-	s.judge.step("failover --undo", s.failback(), func() { s.ctl(s.operator(), "failover", "--undo", v.addr.String()) })
+	s.judge.step("failover to "+to, p.because("failover", to),
+		func() { s.ctl(s.operator(), "failover", v.addr.String(), "--to", to, "--yes") })
+	s.judge.step("failover --undo", s.failback().because("failover-ended", to),
+		func() { s.ctl(s.operator(), "failover", "--undo", v.addr.String()) })
 }
 
 // editServers takes a real server through its life, and never takes one away that has connections.
@@ -248,8 +251,9 @@ func (s *combinedSite) loseService(*rand.Rand) {
 	d := s.owner()
 	used := s.usedBy(d)
 	s.judge.step("stop the tracked service on "+d, promise{outage: s.scriptInterval() + handOver, to: anyOther, lasts: true,
-		only: func(v siteVIP) bool { return v.instance != "" && used(v) }}, s.stopServing[d])
-	s.judge.step("start the tracked service on "+d, s.failback(), func() { s.serve(d, localPort) })
+		only: func(v siteVIP) bool { return v.instance != "" && used(v) }}.because("check-failed", d), s.stopServing[d])
+	s.judge.step("start the tracked service on "+d, s.failback().because("check-recovered", d),
+		func() { s.serve(d, localPort) })
 }
 
 // loseEverything stops all that could serve a client, so that no failover helps.
@@ -263,8 +267,10 @@ func (s *combinedSite) loseEverything(*rand.Rand) {
 			s.stopServing[h]()
 		}
 	})
+	back := promise{outage: siteSettles, to: s.preferred(anyOwner), breaks: true, watch: restartWatch}
+	back = back.because("check-failed", s.running()...) // the move began when its old owner let go
 	s.judge.step(fmt.Sprint("start the service on ", hosts),
-		promise{outage: siteSettles, to: s.preferred(anyOwner), breaks: true, watch: restartWatch}, func() {
+		back.because("check-recovered", s.running()...), func() {
 			for _, h := range hosts {
 				s.serve(h, port)
 			}
@@ -300,6 +306,6 @@ func (s *combinedSite) loseSession(r *rand.Rand) {
 		lost.only = func(v siteVIP) bool { return v.addr.Is4() == like.Is4() || s.has(withGroup) }
 		back = s.failback()
 	}
-	s.judge.step(fmt.Sprintf("close the BGP session of %v", session), lost, birdc("disable"))
-	s.judge.step(fmt.Sprintf("allow the BGP session of %v", session), back, birdc("enable"))
+	s.judge.step(fmt.Sprintf("close the BGP session of %v", session), lost.because("check-failed", d), birdc("disable"))
+	s.judge.step(fmt.Sprintf("allow the BGP session of %v", session), back.because("check-recovered", d), birdc("enable"))
 }

@@ -29,6 +29,14 @@ type promise struct {
 	unserved bool
 	// watch is how long after the step its effects can begin, if that is more than a second.
 	watch time.Duration
+	// causes are the true ones of a move. Status and why must name one of them.
+	causes []truth
+}
+
+// because returns the promise with a true cause of its moves.
+func (p promise) because(reason string, directors ...string) promise {
+	p.causes = append(p.causes, truth{reason, directors})
+	return p
 }
 
 const (
@@ -122,6 +130,11 @@ func (j *siteJudge) step(name string, p promise, do func()) {
 		j.judgeRequests(v, p, before[v] != j.owner[v], end)
 		j.judgeOwners(v, p, before[v], notes[j.notified:])
 		j.judgeConnections(v, p, before[v] != j.owner[v])
+	}
+	for _, v := range j.vips() {
+		if from := before[v]; from != "" && from != j.owner[v] && clustered(j.combination) {
+			j.judgeCause(v, p.causes)
+		}
 	}
 	j.since, j.notified = end, len(notes)
 	j.reopen()
@@ -282,6 +295,17 @@ func (j *siteJudge) judgeOwners(v siteVIP, p promise, before string, notes []not
 		case n.state == "MASTER" || n.host == after && promoted:
 			j.violated("needless notify script %v; %v was to go from %s to %s", n, v.addr, before, after)
 		}
+	}
+}
+
+// judgeCause checks the explanation of a move, on the director that got the VIP.
+func (j *siteJudge) judgeCause(v siteVIP, want []truth) {
+	told, err := j.lastMove(j.owner[v], v.instance)
+	switch {
+	case err != nil:
+		j.violated("%v", err)
+	case !slices.ContainsFunc(want, func(t truth) bool { return t.fits(told.Cause) }):
+		j.violated("%s moved because of %v, but why says %+v: %s", v.instance, want, told.Cause, told.Because)
 	}
 }
 

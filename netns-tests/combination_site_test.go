@@ -1,7 +1,6 @@
 package netnstests
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/netip"
@@ -47,9 +46,9 @@ func (s *combinedSite) scriptInterval() time.Duration {
 	return time.Second
 }
 
-// formSite builds the lab, and returns when the directors run the configuration. They run a release if
-// one is named, and otherwise this tree.
-func formSite(t *testing.T, c combination, release string) *combinedSite {
+// buildSite builds the lab, and starts no daemon. The directors have a release if one is named, and otherwise
+// this tree.
+func buildSite(t *testing.T, c combination, release string) *combinedSite {
 	s := &combinedSite{world: openWorld(t, netns.Options{IPv6: !c.has(ipv4Only)}), combination: c,
 		file: siteFile{directors: []string{"d1", "d2"}}, stopServing: map[string]func(){}, down: map[string]bool{}}
 	s.check(s.stop()) // a capture of many minutes would fill the memory
@@ -76,6 +75,12 @@ func formSite(t *testing.T, c combination, release string) *combinedSite {
 			s.install(d, filepath.Join(os.Getenv(binEnv), release))
 		}
 	}
+	return s
+}
+
+// formSite is buildSite, but returns when the directors run the configuration.
+func formSite(t *testing.T, c combination, release string) *combinedSite {
+	s := buildSite(t, c, release)
 	if c.has(standalonePair) {
 		s.writeFile()
 		for _, d := range s.file.directors {
@@ -216,6 +221,7 @@ func (s *combinedSite) boot(d string) {
 func (s *combinedSite) powerOff(d string) {
 	s.down[d] = true
 	s.check(lab.CutPower(s.lab.Host(d)))
+	s.check(s.director(d).ForgetBoot())
 	s.stopServing[d]()
 	s.check(s.lab.Remove(d))
 	s.check(os.RemoveAll(s.runDir(d)))
@@ -233,17 +239,4 @@ func (s *combinedSite) startDaemon(d string) {
 func (s *combinedSite) stopDaemon(d string) {
 	s.down[d] = true
 	s.end(d, "clusterd", syscall.SIGTERM)
-}
-
-// health is what "clusterctl status" says on one director.
-type health struct {
-	Verdict  string
-	Problems []struct{ Severity, Subject, Text, Kind string }
-}
-
-// health asks a director. The verdict is empty if it does not answer.
-func (s *combinedSite) health(d string) (h health) {
-	out, _ := s.director(d).Ctl(context.WithoutCancel(s.ctx), "status", "-o", "json")
-	_ = json.Unmarshal([]byte(out), &h)
-	return h
 }

@@ -18,6 +18,16 @@ func CutPower(h *netns.Host) error {
 	return errors.Join(freeze(h), h.Link(false), h.Kill(syscall.SIGKILL))
 }
 
+// ForgetBoot makes the next start of a director's clusterd look like the first after a reboot. All hosts of a lab
+// share the kernel's boot ID, which clusterd keeps in a file until it stops cleanly.
+func (d Director) ForgetBoot() error {
+	path := filepath.Join(d.StateDir, "running")
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return os.WriteFile(path, []byte("an earlier boot"), 0o600)
+}
+
 // freeze returns when no thread of the host can run. SIGSTOP takes effect only when one thread of the
 // process is scheduled to handle it. On a busy machine, a real-time thread keeps working until then.
 func freeze(h *netns.Host) error {
