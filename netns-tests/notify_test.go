@@ -22,10 +22,13 @@ type inbox struct {
 
 type message struct {
 	From, Title, Text string
-	Alerts            []struct {
-		Key, Kind, Code, What string
-		Over                  bool
-	}
+	Alerts            []alert
+	arrived           time.Time
+}
+
+type alert struct {
+	Key, Kind, Code, Severity, Cause, What, Because, Todo string
+	Over                                                  bool
 }
 
 // hook serves a webhook on a host.
@@ -38,7 +41,7 @@ func (w *world) hook(host string) *inbox {
 	box := &inbox{}
 	srv := &http.Server{ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			var m message
+			m := message{arrived: time.Now()}
 			if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
 				w.Error(err)
 			}
