@@ -26,8 +26,8 @@ const seekTime = 150 * time.Millisecond
 // Finds has a director ask its segment who has addresses, and says whether an owner has answered. The
 // first testimony is from before the question.
 func (c *Client) Finds(ctx context.Context, list []node.PeerQuery) bool {
-	if _, err := c.Testify(ctx, list); err != nil {
-		return false
+	if got, err := c.Testify(ctx, list); err != nil || len(got) > 0 && got[0].Missed {
+		return false // ARP passes a firewall that drops everything else
 	}
 	select {
 	case <-ctx.Done():

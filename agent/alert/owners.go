@@ -9,6 +9,7 @@ import (
 
 	"quorate/api/health"
 	"quorate/config"
+	"quorate/internal/problem"
 )
 
 // ownerSeparator joins the owners of an instance in the state of its record during a split brain.
@@ -62,8 +63,11 @@ func (r *record) explain(v health.VIPLine, now time.Time) {
 	if v.Cause.Planned() {
 		r.alert.Severity = config.SeverityInfo
 	}
-	// A sender that failed may not have reported the previous owner.
-	if now.Sub(r.alert.Since) < time.Minute {
+	// A sender that failed may not have reported the previous owner. One that only lost the first election is none.
+	elected := slices.ContainsFunc(v.Cause.Reasons, func(r problem.Reason) bool {
+		return r == problem.Priority || r == problem.Started || r == problem.Push
+	})
+	if now.Sub(r.alert.Since) < time.Minute && !elected {
 		r.from = v.From
 	}
 }

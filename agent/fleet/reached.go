@@ -9,7 +9,7 @@ import (
 )
 
 // Reached asks the other members whether an owner that answers nothing here answers them: if so it
-// is the way between two directors that is cut, and clients are served.
+// is the way between two directors that is cut, and clients are probably served.
 func (f *Members) Reached(ctx context.Context, reports []health.Report) {
 	ctx, cancel := context.WithTimeout(ctx, StatusBudget)
 	defer cancel()

@@ -29,6 +29,8 @@ func (s *Status) unreachable(r Report, reports []Report) Problem {
 		p.fix(name, "systemctl", "start", "clusterd")
 	case r.Failure == problem.NotListening:
 		p.Cause = problem.Because(name, problem.Stopped, problem.Killed, problem.WorkerDied, problem.Firewall)
+	case r.Reached != "": // its adverts and ARP replies arrive
+		p.Cause.Reasons = []problem.Reason{problem.Firewall, problem.Partition}
 	case r.Echo == EchoAnswered:
 		p.Cause.Reasons = []problem.Reason{problem.Stalled, problem.Firewall} // no one command helps with both
 	default:
@@ -187,7 +189,8 @@ func (r Report) Questions(by Report) (list []node.PeerQuery) {
 			continue
 		}
 		if a, ok := VIPAddr(in.VIPs[0]); ok && len(list) < 4 {
-			list = append(list, node.PeerQuery{Instance: in.Name, Owner: in.Master, Addr: a, Seek: true})
+			list = append(list, node.PeerQuery{Instance: in.Name, Owner: in.Master, Addr: a, Seek: true,
+				Contact: r.Member.Name})
 		}
 	}
 	return list

@@ -165,7 +165,7 @@ func find(es []node.Entry, is func(node.Entry) bool) *node.Entry {
 // beginning is what an entry followed from: of the same cause, that which is no consequence.
 func beginning(es []node.Entry, e node.Entry) *node.Entry {
 	for k, o := range es {
-		if sameCause(o, e) && slices.Contains([]string{"script", "process", "file", "link"},
+		if sameCause(o, e) && slices.Contains([]string{"script", "process", "file", "link", "service", "bfd"},
 			o.Event.Subject()) {
 			return &es[k]
 		}

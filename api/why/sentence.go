@@ -32,7 +32,7 @@ func Sentence(e node.Entry) string {
 	case node.EventBFDDown, node.EventBFDUp:
 		return with("BFD session " + e.Instance)
 	case node.EventServiceDown, node.EventServiceUp:
-		return with("virtual_server " + e.Instance)
+		return with("track_service " + e.Instance)
 	case node.EventFileValue:
 		return with("track_file " + e.Instance)
 	case node.EventVRRPPriority:

@@ -50,7 +50,7 @@ func (s *Service) HandleAddress(r *http.Request, req api.AddressRequest) (any, e
 		res.Here = hasAddress(api.HostOf(cluster.Member{Address: req.Address}))
 		s.Self.Log.Info("changing this director's address", "address", req.Address, "by", s.Auth.Author(r, ""))
 	} else if res, err = s.Fleet.Client(member).SetAddress(r.Context(), name, req.Address); err != nil {
-		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeNoQuorum {
+		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeTimeout || c == api.CodeNoQuorum {
 			err = api.Errorf(c, "%v", err).
 				WithHint("if %[1]s already has its new address, run this command on %[1]s itself", name)
 		}

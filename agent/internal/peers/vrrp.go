@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorate/agent/fleet"
 	"quorate/agent/internal/workers"
 	"quorate/api"
 	"quorate/cluster"
@@ -134,7 +135,24 @@ func (s *Set) HandleQuery(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), queryTimeout)
 	defer cancel()
-	return out, s.workers.Ask(ctx, "vrrp", q, &out)
+	err := s.workers.Ask(ctx, "vrrp", q, &out)
+	if name := q.Witness[0].Contact; err == nil && len(out) > 0 && name != "" {
+		out[0].Missed = s.misses(r.Context(), name)
+	}
+	return out, err
+}
+
+// misses reports whether a request to a member times out.
+func (s *Set) misses(ctx context.Context, name string) bool {
+	members := s.self.Members()
+	at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == name })
+	if at < 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, fleet.StatusBudget/2)
+	defer cancel()
+	_, err := s.Fleet.Client(members[at]).Me(ctx)
+	return err != nil && ctx.Err() != nil
 }
 
 // QuorumLostEverywhere reports whether most voters are reachable and none of them has quorum, as

@@ -91,6 +91,8 @@ type PeerQuery struct {
 	// probes the segment and reports who answers.
 	Addr netip.Addr `json:"addr,omitzero"`
 	Seek bool       `json:"seek,omitempty"`
+	// Contact names a member that does not answer the asker. The receiver tries it too, see PeerReply.Missed.
+	Contact string `json:"contact,omitempty"`
 	// Lease says that the asker would be master if Of did not hold the lease.
 	Lease bool `json:"lease,omitempty"`
 	// Yielded is how long the asker was master before it yielded to Of just now.

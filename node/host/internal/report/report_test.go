@@ -4,18 +4,21 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"quorate/checker"
 	"quorate/config"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/workertest"
 	"quorate/node/host/notify"
 	"quorate/node/host/supervisor"
+	"quorate/vrrp"
 )
 
 func TestReport(t *testing.T) {
@@ -34,7 +37,8 @@ func TestReport(t *testing.T) {
 		{node.Entry{Instance: "chk", Event: "script.disabled", Detail: "/x: no such file", Warn: true},
 			`level=WARN msg="Disabling track script chk (/x: no such file)"`},
 		{node.Entry{Instance: "chk", Event: "script.down", Detail: "exit 1", Warn: true}, `level=WARN msg="VRRP_Script(chk) failed (exit 1)"`},
-		{node.Entry{Instance: "VI_1", Event: "vrrp.priority", Detail: "150 -> 90: chk bad -60"},
+		{node.Entry{Instance: "VI_1", Event: "vrrp.priority", Detail: "150 -> 90: chk bad -60",
+			Facts: node.Facts{Facts: vrrp.Facts{Theirs: 150, Ours: 90}}},
 			`msg="(VI_1) Changing effective priority from 150 to 90"`},
 		{node.Entry{Instance: "G", Event: "vrrp.group", To: "MASTER"}, `msg="VRRP_Group(G) Syncing instances to MASTER state"`},
 		{node.Entry{Instance: "chk", Event: "script.up"}, `msg="VRRP_Script(chk) succeeded"`},
@@ -83,7 +87,7 @@ func TestDetails(t *testing.T) {
 	for _, e := range []node.Entry{
 		{Instance: "V", Event: "vrrp.master", From: "BACKUP", To: "MASTER", Reason: "master-down"},
 		{Instance: "V", Event: "vrrp.backup", From: "MASTER", To: "BACKUP", Reason: "higher-priority",
-			Detail: "this host (priority 100) received priority 150 from 10.0.0.1"},
+			Facts: node.Facts{Facts: vrrp.Facts{Ours: 100, Theirs: 150, Peer: netip.MustParseAddr("10.0.0.1")}}},
 		{Instance: "V", Event: "vrrp.stop", From: "MASTER", To: "INIT", Reason: "shutdown"},
 		{Instance: "G", Event: "vrrp.group", From: "MASTER", To: "BACKUP"},
 	} {
@@ -123,15 +127,15 @@ func TestMailTrouble(t *testing.T) {
 
 // A notify script that the policy refuses is not broken: the remedy is the line that it lacks.
 func TestNotifyRemedy(t *testing.T) {
-	for why, want := range map[string]string{
-		"exit 1": "fix the script. clusterd does not retry the script; if it is still needed, run it by hand",
-		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "as root, " +
+	for why, want := range map[checker.Refusal]string{
+		{}: "fix the script. clusterd does not retry the script; if it is still needed, run it by hand",
+		{Line: "run /opt/told"}: "as root, " +
 			"add the line \"run /opt/told\" to the policy file. clusterd does not retry the script; if it is still needed, run it by hand",
 	} {
 		r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
-		r.ScriptResult(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: why, Failed: true})
+		r.ScriptResult(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: "no", Refusal: why, Failed: true})
 		if now := r.Conditions(); len(now) != 1 || now[0].Todo != want {
-			t.Errorf("%s: %+v, want %q", why, now, want)
+			t.Errorf("%v: %+v, want %q", why, now, want)
 		}
 	}
 }
