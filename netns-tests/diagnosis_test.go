@@ -84,13 +84,18 @@ func (w *world) story(d, instance string) (s story) {
 	return s
 }
 
+// noMove reports whether the journals that answer have no change of owner, only the start of a backup.
+func (s story) noMove() bool { return s.Transition.To == "BACKUP" && s.From == "" && s.Stayed == "" }
+
 // lastMove returns the story of an instance. The error says that LAST MOVE in the status has another cause.
 func (w *world) lastMove(d, instance string) (story, error) {
 	w.Helper()
 	before, h, after := w.story(d, instance), w.health(d), w.story(d, instance)
 	for _, l := range h.VIPs {
 		// New evidence can arrive between the commands.
-		agrees := func(s story) bool { return reflect.DeepEqual(s.Cause, l.Cause) && s.Because == l.Because }
+		agrees := func(s story) bool {
+			return s.noMove() && l.Because == "" || reflect.DeepEqual(s.Cause, l.Cause) && s.Because == l.Because
+		}
 		if l.Instance == instance && l.Owner != "" && !agrees(before) && !agrees(after) {
 			return after, fmt.Errorf("on %s, LAST MOVE of %s is %+v (%s), but why says %+v (%s)", d, instance, l.Cause,
 				l.Because, after.Cause, after.Because)

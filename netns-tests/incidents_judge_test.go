@@ -275,7 +275,7 @@ func (s *scene) judgeIncident() {
 	s.look(s.asked)
 	if told := s.explanation(); s.moves() && !s.truth.fits(told.Cause) {
 		s.isFalse("the truth is %v, but why says %+v: %s", s.truth, told.Cause, told.Because)
-	} else if !s.moves() && told.Transition != s.first.Transition {
+	} else if !s.moves() && told.Transition != s.first.Transition && !told.noMove() {
 		s.isFalse("the VIP has stayed, but why says %+v", told)
 	}
 	if s.during != nil {

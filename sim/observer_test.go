@@ -139,7 +139,7 @@ func (o *observer) ask(from *daemon) (reports []health.Report, ev *api.Events) {
 		}
 		if r.Status == nil {
 			r.Err = o.text(string(r.Failure))
-			ev.Silent[d.Name], ev.Failures[d.Name] = r.Err, r.Failure
+			ev.Silent[d.Name], ev.Failures[d.Name] = r.Err, r.Echo.Refine(r.Failure)
 		}
 		reports = append(reports, r)
 	}

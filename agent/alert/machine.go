@@ -43,8 +43,9 @@ type Machine struct {
 	lost     silence
 	nextLook time.Duration
 	nextTell time.Duration
-	news     bool // for the others
-	parts    bool // it sends no more, and says a last time what people know: the others may not have heard
+	news     bool          // for the others
+	parts    bool          // it sends no more, and says a last time what people know: the others may not have heard
+	parted   time.Duration // when it last had the role of sender
 	id       int
 	out      []Action
 }
@@ -104,6 +105,9 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 		if ev.Sends && !m.sends {
 			m.begin()
 		}
+		if m.sends {
+			m.parted = m.now
+		}
 		if m.parts = !ev.Sends && (m.parts || m.sends); m.parts {
 			m.nextTell = m.now + Hold // before the next one tells people again
 		}
@@ -136,7 +140,7 @@ func (m *Machine) Ready() []Action {
 		m.out = append(m.out, Look{})
 	}
 	if m.news || (m.sends || m.parts) && m.now >= m.nextTell {
-		m.parts = m.parts && m.now < m.nextTell
+		m.parts = m.parts && m.now < m.parted+time.Minute // its streams may take that long to reconnect
 		m.news, m.nextTell = false, m.now+tellEvery
 		m.out = append(m.out, Tell{m.Told()})
 	}

@@ -119,18 +119,24 @@ func (f *Feed) gather(ctx context.Context, since time.Time, own []node.Entry, re
 		}
 		if at := slices.IndexFunc(reports, func(r health.Report) bool { return r.Member.ID == m.ID && r.Status == nil }); at >= 0 {
 			mu.Lock()
-			out.Silent[m.Name], out.Failures[m.Name] = reports[at].Err, reports[at].Failure
+			out.Silent[m.Name], out.Failures[m.Name] = reports[at].Err, reports[at].Echo.Refine(reports[at].Failure)
 			mu.Unlock()
 			continue
 		}
 		wg.Go(func() {
-			asked := f.fleet.Now()
+			pinging, stop := context.WithTimeout(ctx, fleet.StatusBudget)
+			defer stop()
+			asked, echo := f.fleet.Now(), f.fleet.Echo(pinging, m)
 			es, showed, err := ask(f.fleet.Client(m), ctx, since)
 			d := fleet.Ahead(asked, showed, f.fleet.Now())
+			var pinged health.Echo
+			if err != nil && pinging.Err() != nil {
+				pinged = <-echo
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				out.Silent[m.Name], out.Failures[m.Name] = api.AsError(err).Message, api.AsError(err).Failure()
+				out.Silent[m.Name], out.Failures[m.Name] = api.AsError(err).Message, pinged.Refine(api.AsError(err).Failure())
 				return
 			}
 			for _, e := range es {

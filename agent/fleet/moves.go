@@ -29,7 +29,7 @@ func (f *Members) explain(ctx context.Context, st *health.Status, reports []heal
 	}
 	var state strings.Builder
 	for _, r := range reports {
-		if fmt.Fprint(&state, r.Member.ID, r.Failure, ";"); r.Status != nil {
+		if fmt.Fprint(&state, r.Member.ID, r.Failure, r.Echo, ";"); r.Status != nil {
 			fmt.Fprint(&state, r.Status.Started.Unix(), r.Status.Journal, ";")
 		}
 	}

@@ -5,7 +5,9 @@ import (
 	"net/netip"
 	"time"
 
+	"quorate/api"
 	"quorate/api/health"
+	"quorate/cluster"
 )
 
 // echoAfter is how long the member has to answer as it should.
@@ -33,4 +35,9 @@ func (f *Members) ping(ctx context.Context, a netip.Addr) <-chan health.Echo {
 		}
 	}()
 	return out
+}
+
+// Echo is ping for a member.
+func (f *Members) Echo(ctx context.Context, m cluster.Member) <-chan health.Echo {
+	return f.ping(ctx, api.HostOf(m))
 }

@@ -15,6 +15,7 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/internal/problem"
+	"quorate/internal/pulse"
 	"quorate/internal/released"
 )
 
@@ -72,8 +73,20 @@ func (f *Members) ReportsOf(ctx context.Context, members []cluster.Member) []hea
 	return out
 }
 
-// Status merges what all members say; it needs no quorum.
+// Status merges what all members say; it needs no quorum. Two owners count only if a second look shows them too:
+// the report of a director that has just yielded can lag behind that of the other.
 func (f *Members) Status(ctx context.Context) *health.Status {
+	const lag = 300 * time.Millisecond
+	st := f.look(ctx)
+	if slices.ContainsFunc(st.VIPs, func(l health.VIPLine) bool { return len(l.Owners) > 1 }) && pulse.Sleep(ctx, lag) {
+		if again := f.look(ctx); ctx.Err() == nil {
+			return again
+		}
+	}
+	return st
+}
+
+func (f *Members) look(ctx context.Context) *health.Status {
 	self := f.Self()
 	if st := f.Own(); st.Removed != nil {
 		return health.Merge(self.Name, []health.Report{{Member: self.Self(), Status: &st}}, f.Now())

@@ -85,3 +85,11 @@ func (r Report) leased() bool {
 	return r.Status != nil &&
 		slices.ContainsFunc(r.Status.Instances, func(in node.InstanceStatus) bool { return in.Leased })
 }
+
+// Refine adds the result of a ping to the reason for which a request failed.
+func (e Echo) Refine(f problem.Failure) problem.Failure {
+	if e == EchoAnswered && f == problem.TimedOut {
+		return problem.OnlyPings
+	}
+	return f
+}

@@ -168,9 +168,16 @@ func (p *past) ownerBefore(t node.Entry) (who string, since time.Time) {
 		who, heard = "", ""
 	}
 	var last reign
-	for _, r := range p.reigns() {
-		if r.by != "" && r.who == t.Node && t.Time.Sub(r.at) <= handoverSpan(t) {
-			continue // the same move, which the old owner logged first
+	reigns := p.reigns()
+	handover := func(r reign) bool { // the same move, which the old owner logged first
+		return r.by != "" && r.who == t.Node && t.Time.Sub(r.at) <= handoverSpan(t)
+	}
+	if at := slices.IndexFunc(reigns, handover); at >= 0 && t.Reason == "priority-zero" && reigns[at].at.Before(t.Time) {
+		who = reigns[at].by // the priority 0 advert is from an earlier owner
+	}
+	for _, r := range reigns {
+		if handover(r) {
+			continue
 		}
 		if r.at.Before(t.Time) && (who == "" || r.who == who) {
 			last = r

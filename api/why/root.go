@@ -74,6 +74,8 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 		found != nil && found.Time.Before(until) {
 		if push := pushed(es, t, old, until); push != nil {
 			return push
+		} else if first {
+			return nil
 		}
 	}
 	switch {

@@ -127,7 +127,20 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 			found = nil // that was about an owner before this one
 		}
 	}
+	if p.heardElsewhere(t, old) {
+		return found
+	}
 	return cmp.Or(p.absence(t, old), found)
+}
+
+// heardElsewhere reports whether another backup still received adverts from old during the silence before t.
+// Whatever happened to old then came too late to be the cause.
+func (p *past) heardElsewhere(t node.Entry, old string) bool {
+	return t.Gap > 0 && t.Facts.Case != vrrp.CaseNoPing && slices.ContainsFunc(p.whole, func(e node.Entry) bool {
+		last := e.Time.Add(-e.Gap)
+		return isState(e) && e.Instance == t.Instance && e.Reason == "master-down" && e.Node != t.Node && e.Gap > 0 &&
+			p.sender(e) == old && last.After(t.Time.Add(-t.Gap/2)) && last.Before(t.Time.Add(t.Gap))
+	})
 }
 
 // over reports whether a condition had ended before a given time.
@@ -176,10 +189,19 @@ func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 			p.whyMissing(old)
 	}
 	c.Reasons = []problem.Reason{problem.HostDown, problem.Stalled, problem.Partition, problem.LinkDown, problem.Firewall}
+	if p.hangs(old, t) {
+		return problem.Cause{Director: old, Peer: t.Node, Reasons: []problem.Reason{problem.Stalled, problem.Firewall}},
+			"adverts from " + old + " stopped, and its host answers only pings: clusterd is hung, or a firewall blocks it"
+	}
 	if !silent || t.Facts.Case != vrrp.CaseNoPing {
 		c.Reasons = append(c.Reasons, problem.Killed)
 	}
 	return c, "adverts from " + old + " stopped: " + p.whyMissing(old)
+}
+
+// hangs reports whether old answers only pings, and did answer them at the takeover t.
+func (p *past) hangs(old string, t node.Entry) bool {
+	return p.Failures[old] == problem.OnlyPings && t.Facts.Case != vrrp.CaseNoPing
 }
 
 // whyMissing names the reasons for which a director may not answer.

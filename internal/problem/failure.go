@@ -7,7 +7,8 @@ type Failure string
 const (
 	NotListening Failure = "refused"
 	TimedOut     Failure = "timeout"
-	NoRouteHere  Failure = "no-route" // the asking host lacks the route, or its own address
+	OnlyPings    Failure = "only-pings" // a timeout, although the host answers pings
+	NoRouteHere  Failure = "no-route"   // the asking host lacks the route, or its own address
 	NoHost       Failure = "host-unreachable"
 	WrongKey     Failure = "wrong-key"
 	NotMember    Failure = "not-member"

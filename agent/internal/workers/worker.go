@@ -35,6 +35,7 @@ type worker struct {
 	parts    supervisor.Assembler
 	report   supervisor.Status
 	reported bool        // report is valid
+	outdated bool        // report is from an earlier process
 	asker    host.Asker  // has its own lock
 	starts   []time.Time // the latest restarts
 }
@@ -55,6 +56,9 @@ func (w *worker) status(now time.Time) api.WorkerStatus {
 		timeout = aliveFor
 	}
 	alive := !w.seen.IsZero() && now.Sub(w.seen) < timeout
+	if w.outdated && (api.WorkerStatus{Restarts: w.restarts(now)}).Crashes() {
+		alive = false // until its next report, because the last one may no longer be true
+	}
 	return api.WorkerStatus{Restarts: w.restarts(now), Worker: w.name, PID: w.pid, Seen: w.seen,
 		Applied: w.applied, Failed: w.failed, Error: w.err, Late: w.report.Late, Spare: w.report.Spare, Keys: w.report.Keys,
 		ARPs:     w.report.ARPs,
@@ -77,6 +81,7 @@ func (w *worker) observe(m supervisor.Message, now time.Time) (complete bool) {
 	if restarted || m.Kind == supervisor.KindHello {
 		// A new process runs what it finds on disk, and reports that.
 		w.applied, w.failed, w.err, w.parts = 0, 0, "", supervisor.Assembler{}
+		w.outdated = true
 		w.beats = m.Crashes > 0 // every version that reports crashes also sends heartbeats
 	}
 	if m.PID != 0 {
@@ -96,7 +101,7 @@ func (w *worker) observe(m supervisor.Message, now time.Time) (complete bool) {
 	case supervisor.KindStatus:
 		st, complete := w.parts.Add(m)
 		if complete {
-			w.report, w.reported = st, true
+			w.report, w.reported, w.outdated = st, true, false
 			// This makes up for a lost KindApplied. An old report must not undo a newer one.
 			w.applied = max(w.applied, st.Generation)
 		}
