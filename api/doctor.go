@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorate/internal/control"
+	"quorate/internal/problem"
 	"quorate/node"
 	"quorate/node/doctor"
 )
@@ -86,6 +87,11 @@ func AddConditions(r *doctor.Report, list []node.Condition) {
 		// two of the doctor's own look at the same
 		if c.Kind == node.EventVRRPOtherDaemon &&
 			slices.ContainsFunc(r.Findings, func(o doctor.Finding) bool { return o.Check == "other-vrrp" }) {
+			continue
+		}
+		if slices.ContainsFunc(list, func(o node.Condition) bool { // its remedy would mislead
+			return o.Subject == c.Subject && slices.Contains(problem.Lookup(problem.Code(o.Kind)).Explains, problem.Code(c.Kind))
+		}) {
 			continue
 		}
 		// Both workers may report the same, and the report has fresh versions of the background findings.

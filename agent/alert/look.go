@@ -43,12 +43,16 @@ func (m *Machine) look(st *health.Status) {
 		}
 	}
 	opened := m.openedEarlier()
+	// A director that reaches none of several others is more likely cut off itself. Its alert about the quorum names them.
+	alone := !st.Quorum && len(st.Nodes) > 2 && !slices.ContainsFunc(st.Nodes, func(n health.NodeLine) bool {
+		return n.Name != st.From && !silent[n.Name]
+	})
 	for _, p := range st.Problems {
 		if spec := problem.Lookup(p.Code); p.Verdict != health.Healthy && spec.Notifies() &&
 			!(spec.AsService() && services[p.Subject]) {
 			for _, a := range m.wrong(p, opened) {
 				// Of problems with one key, the worst comes first.
-				if found[a.Key].Key == "" {
+				if found[a.Key].Key == "" && (!alone || p.Code != problem.Unreachable || m.isOpen(a.Key)) {
 					add(a)
 				}
 			}
@@ -89,6 +93,8 @@ func mayLackOwner(st *health.Status, instance string) bool {
 	return listed || len(st.VIPs) == 0 &&
 		slices.ContainsFunc(st.Nodes, func(n health.NodeLine) bool { return n.State == "unreachable" })
 }
+
+func (m *Machine) isOpen(key string) bool { return m.records[key] != nil && m.records[key].state != "" }
 
 // listsAllFailures reports whether a status has a row for every service with a failed server.
 func listsAllFailures(st *health.Status) bool {

@@ -239,3 +239,28 @@ func TestReportedSplitBrainIsNotReportedAgainAfterwards(t *testing.T) {
 	s.hadSplitBrain(time.Minute)
 	s.expect(t, time.Hour, "VI_1 went back to a single owner: d1")
 }
+
+// An isolated director must not report that all the others are down.
+func TestIsolatedDirectorBlamesNobody(t *testing.T) {
+	s := newSender()
+	s.sees(t, "quorum no\nnode d1\naway d2 err=i/o_timeout\naway d3 err=i/o_timeout")
+	if got := s.alerts(time.Minute); len(got) != 1 || got[0].Code != "cluster.no-quorum" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestLostMemberIsNotDamped(t *testing.T) {
+	s := newSender()
+	for round := range 8 {
+		s.sees(t, "node d1\nnode d2\naway d3 err=i/o_timeout")
+		if got := s.alerts(35 * time.Second); len(got) != 1 || got[0].Over {
+			t.Fatalf("loss %d: got %+v", round+1, got)
+		}
+		s.sees(t, "node d1\nnode d2\nnode d3")
+		for range 360 {
+			if len(s.alerts(10*time.Second)) > 0 {
+				break
+			}
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/config"
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
@@ -20,6 +21,7 @@ const (
 	Hold = 4 * time.Second
 
 	lostAfter = 6 * time.Second // from the silence of a member to its message
+	election  = 2 * time.Second // an owner that lasts no longer only lost the first election
 	lookSoon  = 2 * time.Second // while something is about to be told
 	lookEvery = 10 * time.Second
 	tellEvery = 15 * time.Second // the others, again
@@ -203,6 +205,9 @@ func (m *Machine) change(state string, at time.Time, a Alert) {
 		return
 	}
 	r.unplanned = r.unsent > 0 && (r.unplanned || r.alert.Cause != "" && r.alert.Severity != config.SeverityInfo)
+	if a.Kind == Moved && r.told.State == "" && r.state != "" && at.Sub(r.changed) > election {
+		r.from = r.state // nobody has been told of that owner yet
+	}
 	r.state, r.changed, r.alert, r.next = state, at, a, state
 	if r.unsent++; r.unsent == 1 {
 		r.first = m.now
@@ -255,11 +260,14 @@ func (m *Machine) ToldAt(key string) time.Time {
 }
 
 // rest is how long nobody is told again of a thing that changes all the time: after the sixth
-// message two minutes, then four, up to an hour.
+// message two minutes, then four, up to an hour. An urgent problem that begins again waits far less.
 func (r *record) rest() time.Duration {
 	const free = 6
 	if r.count < free {
 		return 0
+	}
+	if a := r.alert; a.Kind == Problem && r.state != "" && a.urgent() {
+		return 30 * time.Second
 	}
 	return min(2*time.Minute<<min(r.count-free, 10), calm)
 }
@@ -289,11 +297,15 @@ func (r *record) settled() time.Duration {
 	return min(r.seen, r.first+Gather) + Hold + lookSoon // the look that says so comes first
 }
 
+func (a Alert) urgent() bool {
+	return a.Severity == config.SeverityCritical || a.Code == string(problem.Unreachable)
+}
+
 // gap is the least time between a message and the next: the more there were in the last hour, the
-// longer. What is critical waits for none of them.
+// longer. An urgent alert waits for none of them.
 func (m *Machine) gap(a Alert) time.Duration {
 	switch n := len(m.sent); {
-	case n < 5 || a.Severity == config.SeverityCritical:
+	case n < 5 || a.urgent():
 		return Gather
 	case n < 15:
 		return time.Minute

@@ -26,6 +26,11 @@ func (s *Status) checkCandidate(l VIPLine, c claim, cs []claim) {
 			p.Remedies = nil
 			p.fix("", "clusterctl", "failover", l.Instance, "--to", cs[at].node)
 			p.Todo = "to move the VIP: " + shellescape.QuoteCommand(p.Remedies[0].Command) + "; then " + p.Todo
+		} else if at := slices.IndexFunc(cs, claim.isFit); at >= 0 { // it is drained
+			p.Remedies = nil
+			p.fix("", "clusterctl", "undrain", cs[at].node)
+			p.Todo = fmt.Sprintf("%s passes its checks but is drained; if it may serve: %s. Otherwise, %s", cs[at].node,
+				shellescape.QuoteCommand(p.Remedies[0].Command), p.Todo)
 		}
 		return
 	}
@@ -43,10 +48,11 @@ func (s *Status) checkCandidate(l VIPLine, c claim, cs []claim) {
 	s.blame(s.note(Degraded, code, l.Instance, l.Instance+": "+c.node+" "+text, "").of(c.node), c, cs)
 }
 
-// isSpare reports whether a director could take the VIP, with all its checks passing.
-func (c claim) isSpare() bool {
-	return c.live && c.in.State == "BACKUP" && len(c.in.Failing) == 0 && (c.in.Order == nil || !c.in.Order.Drains())
-}
+// isFit reports whether a director is a backup with all its checks passing.
+func (c claim) isFit() bool { return c.live && c.in.State == "BACKUP" && len(c.in.Failing) == 0 }
+
+// isSpare reports whether it is also allowed to take the VIP.
+func (c claim) isSpare() bool { return c.isFit() && (c.in.Order == nil || !c.in.Order.Drains()) }
 
 // whyItStays says why no backup preempts an owner. It returns "" if one is about to.
 func whyItStays(owner claim, cs []claim) string {

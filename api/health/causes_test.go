@@ -9,6 +9,7 @@ import (
 	"quorate/api/apitest"
 	"quorate/api/health"
 	"quorate/internal/problem"
+	"quorate/node"
 )
 
 func reports(t *testing.T, input string) []health.Report {
@@ -45,6 +46,20 @@ func TestWorkerThatNeverComesUp(t *testing.T) {
 	w := &list[0].Status.Workers[0]
 	w.Alive, w.Gone, w.Seen = false, true, apitest.Now.Add(-time.Minute)
 	if p := health.Merge("d2", list, apitest.Now).Problems[0]; p.Code != problem.CrashLoop || p.Remedies != nil {
+		t.Errorf("got %+v", p)
+	}
+}
+
+// The only director whose check passes is drained.
+func TestFailingOwnerBesideADrainedSpare(t *testing.T) {
+	list := reports(t, `node d1
+node d2
+inst d1 VI_1 BACKUP prio=1 heard=10.0.0.2
+inst d2 VI_1 MASTER prio=110 best=140 lowered=web_exit_1_(-30)`)
+	list[0].Status.Instances[0].Order = &node.VIPOrder{Node: "d1"}
+	list[1].Status.Trackers = []node.TrackerStatus{{Name: "web", Kind: "script", Health: "bad"}}
+	p := health.Merge("d1", list, apitest.Now).Problems[0]
+	if p.Code != problem.OwnerCheck || fmt.Sprint(p.Remedies) != "[{ [clusterctl undrain d1]}]" {
 		t.Errorf("got %+v", p)
 	}
 }

@@ -40,7 +40,8 @@ func (p *past) conclude(s *Story, t node.Entry, left *node.Entry, old string, un
 			s.Because += ", and the VIP had no owner"
 		}
 	case left == nil && t.Reason == "priority-zero":
-		s.Cause = problem.Because(old, problem.Stopped, problem.Killed, problem.CheckFailed, problem.LinkDown, problem.Drain)
+		s.Cause = problem.Because(old, problem.Stopped, problem.Killed, problem.CheckFailed, problem.LinkDown, problem.Drain,
+			problem.LeaseLost)
 		s.Because = fmt.Sprintf("%s released the VIP (%s); see that host's log for the reason",
 			cmp.Or(old, "the previous owner"), t.Detail)
 		if p.Failures[old] == problem.NotListening {
@@ -126,6 +127,9 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 			text = "it kept running, but traffic between it and " + t.Node + " passed in one direction only. " +
 				"Either a firewall or the network dropped the rest"
 		}
+	case e.Event == node.EventVRRPConflict:
+		is(problem.Rejected)
+		c.Peer, text = old, fmt.Sprintf("it rejects the adverts of %s (%s), so the two configurations differ", old, e.Reason)
 	case e.Event == node.EventWorkerDied:
 		is(problem.WorkerDied)
 		if n, span := p.deaths(e); n >= crashLoop {

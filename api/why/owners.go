@@ -183,7 +183,7 @@ func (p *past) ownerBefore(t node.Entry) (who string, since time.Time) {
 			last = r
 		}
 	}
-	if who == "" {
+	if who == "" && (heard == "" || last.who != t.Node) {
 		who = last.who
 	}
 	if who == "" {

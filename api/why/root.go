@@ -49,6 +49,9 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 			since = r.at
 		}
 	}
+	if at := lastTakeover(p.states, t.Node); GaveWay(t) && at >= 0 && p.states[at].Time.After(since) {
+		since = p.states[at].Time // what made it the owner is not what made it yield
+	}
 	var found *node.Entry
 	first := false // found is no change but what the new owner has begun with
 	for k, e := range es {
@@ -81,7 +84,7 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 	switch {
 	case found == nil:
 		return pushed(es, t, old, since)
-	case first && GaveWay(t) && t.Node == found.Node:
+	case GaveWay(t) && t.Node == found.Node && (first || p.Silent[p.sender(t)] != "" && t.Time.Sub(found.Time) > 2*noticeSpan):
 		return nil // it had that all along: what the better owner did is in a journal that is not there
 	case first:
 		return configured(es, *found)

@@ -56,7 +56,7 @@ func (p *past) absence(t node.Entry, old string) *node.Entry {
 			e.Event == node.EventWorkerDied && e.Instance == "vrrp", e.Event == node.EventHostUncleanStop:
 			return &p.Entries[k]
 		case e.Event == node.EventClusterNoQuorum && e.Time.Sub(t.Time) < noticeSpan && !p.restarted(old, silent, e.Time) &&
-			p.stallAt(old, t.Time) == nil && !p.linkLost(old, silent, e.Time):
+			p.stallAt(old, t.Time) == nil && !p.linkLost(old, silent, e.Time) && (heardOwner(t) == "" || p.sender(t) == old):
 			return cmp.Or(p.filteredDuring(e, t), &p.Entries[k])
 		case end.IsZero() && e.Time.After(t.Time) && (e.Event.Subject() == "vrrp" || isStart(e)):
 			end = e.Time.Add(noticeSpan) // it is running again
@@ -121,6 +121,9 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 		case e.Node == old && e.Event == node.EventVRRPMute && e.Instance == t.Instance && e.Time.Sub(t.Time) < noticeSpan,
 			e.Node == t.Node && e.Event == node.EventVRRPFiltered && p.sender(e) == old && p.lostAt(e, t, old):
 			return cmp.Or(p.stallAt(old, t.Time), &p.Entries[k])
+		case e.Node == t.Node && e.Instance == t.Instance && e.Event == node.EventVRRPConflict && p.sender(e) == old &&
+			t.Reason == "master-down" && e.Time.Sub(t.Time).Abs() < noticeSpan:
+			return &p.Entries[k]
 		case here && (e.Event == node.EventVRRPSilent || e.Event == node.EventVRRPDeaf && p.lostAt(e, t, old)):
 			found = &p.Entries[k]
 		case here && isState(e) && e.Time.Before(t.Time):
@@ -139,7 +142,8 @@ func (p *past) heardElsewhere(t node.Entry, old string) bool {
 	return t.Gap > 0 && t.Facts.Case != vrrp.CaseNoPing && slices.ContainsFunc(p.whole, func(e node.Entry) bool {
 		last := e.Time.Add(-e.Gap)
 		return isState(e) && e.Instance == t.Instance && e.Reason == "master-down" && e.Node != t.Node && e.Gap > 0 &&
-			p.sender(e) == old && last.After(t.Time.Add(-t.Gap/2)) && last.Before(t.Time.Add(t.Gap))
+			p.sender(e) == old && last.After(t.Time.Add(-t.Gap/2)) && last.Sub(t.Time) < causeSpan &&
+			!p.restarted(old, t.Time, e.Time) && p.between(t.Node, t.Time, last, GaveWay) == nil
 	})
 }
 
@@ -162,7 +166,7 @@ func (p *past) sender(e node.Entry) string {
 // unless old restarted in between, or an advert got through.
 func (p *past) lostAt(e, t node.Entry, old string) bool {
 	switch {
-	case t.Reason == "priority-zero":
+	case t.Reason == "priority-zero", e.Time.Sub(t.Time) > 2*noticeSpan:
 		return false
 	case e.Time.After(t.Time):
 		return !slices.ContainsFunc(p.whole, func(o node.Entry) bool {

@@ -164,6 +164,9 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 	s := &Story{Transition: t, Called: calledAt(es, t), From: old, Unseen: ev.Unseen(), Silent: len(ev.Silent), Before: []node.Entry{},
 		Same: []node.Entry{}, Undone: undone(ev, t, old)}
 	s.Root = p.rootOf(t, left, old)
+	if unknown && s.Root != nil && s.Root.Event == node.EventConfigApplied && t.Time.Sub(s.Root.Time) > 2*noticeSpan {
+		s.Root = nil // too long ago for a first election
+	}
 	start, former := t, old // the takeover to explain, and the owner before it
 	if k, began := stillOwner(states, t.Node), lastTakeover(states, t.Node); t.From == "MASTER" && k >= 0 {
 		other, took := states[k].Node, states[max(began, k)]

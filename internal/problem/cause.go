@@ -16,8 +16,9 @@ const (
 	WorkerDied  Reason = "worker-died"
 	Crashing    Reason = "crash-loop"
 	Partition   Reason = "partition"
-	Firewall    Reason = "firewall"    // the director drops incoming traffic
-	SendFailed  Reason = "send-failed" // the director's adverts do not get out
+	Firewall    Reason = "firewall"         // the director drops incoming traffic
+	SendFailed  Reason = "send-failed"      // the director's adverts do not get out
+	Rejected    Reason = "adverts-rejected" // the two owners disagree on a setting, such as the password
 	LeaseLost   Reason = "lease-lost"
 )
 

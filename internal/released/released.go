@@ -46,7 +46,8 @@ func Entry(e node.Entry) node.Entry {
 		f.Name, _, _ = strings.Cut(e.Detail, ": ")
 	case e.Event == node.EventVRRPPriority && e.Trigger == "administrative override":
 		*f = override(e.Detail, e.Node)
-	case e.Event == node.EventVRRPLapse, e.Event == node.EventVRRPFiltered, e.Event.Subject() == "vrrp" && e.From != "":
+	case e.Event == node.EventVRRPLapse, e.Event == node.EventVRRPFiltered, e.Event == node.EventVRRPConflict,
+		e.Event.Subject() == "vrrp" && e.From != "":
 		*f = transition(e.Reason, e.Detail, e.Node)
 	}
 	return e

@@ -47,6 +47,13 @@ func (e *Elector) claimed(ev event.Claimed) {
 				c.Todo = "both hosts are directors, so check the network between " + name + " and the " +
 					"director that reports this. Then run clusterctl status on both"
 			}
+			if at := slices.IndexFunc(e.routers.rows, func(r *routerRow) bool {
+				return r.known && r.MAC == ev.MAC && r.vrid != i.key().vrid && slices.Contains(r.VIPs, ev.Addr)
+			}); at >= 0 {
+				c.Text += fmt.Sprintf(". It advertises the VIP with virtual_router_id %d instead of %d",
+					e.routers.rows[at].vrid, i.key().vrid)
+				c.Todo = "if both hosts are to share the VIP, give them the same virtual_router_id. Otherwise, " + c.Todo
+			}
 			lasts := e.recordCondition(c, claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
 			if !i.yieldOnAnnouncement(e, ev) && i.answersClaim(e, ev) {
 				e.answerLater(i.dev(v), ev.Addr, !i.splitBrain.lasts() && e.persistent(ev.MAC, lasts) || i.replacedMaster(e).IsValid())

@@ -48,6 +48,7 @@ func (e *Elector) conflict(i *instance, r *routerRow) {
 	if !ok {
 		return
 	}
+	facts := event.Facts{Facts: vrrp.Facts{Peer: r.src}}
 	forged := e.forgeable(i, r.src)
 	if forged || r.reject == vrrp.RejectStranger || r.reject == vrrp.RejectClock {
 		if !forged {
@@ -55,11 +56,11 @@ func (e *Elector) conflict(i *instance, r *routerRow) {
 		}
 		c := i.conflictCondition(e, r)
 		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPConflict, Reason: r.reject.String(), Warn: true,
-			Detail: c.Text + ". What to do: " + c.Todo + more})
+			Facts: facts, Detail: c.Text + ". What to do: " + c.Todo + more})
 		return
 	}
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPConflict, Reason: r.reject.String(), Warn: true,
-		Detail: fmt.Sprintf(
+		Facts: facts, Detail: fmt.Sprintf(
 			"%s (%s) also uses virtual_router_id %d on %s (version %d, priority %d, VIPs %s), and its "+
 				"adverts are rejected: %s. If that router should be in the same VRRP group, use the same "+
 				"VIPs, version, authentication, advert_int and unicast_peer. Otherwise, change one of the VRIDs%s%s",

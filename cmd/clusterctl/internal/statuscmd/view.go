@@ -47,6 +47,7 @@ const (
 	omitNothing omission = iota
 	omitNotes            // the takeover timing, and what other lines imply
 	omitNodes            // the problems name each director that is not ready
+	omitLesser           // all problems but the worst
 )
 
 // verdictLine is the first line of a status: the verdict and, unless it is healthy, the worst problem.
@@ -66,7 +67,7 @@ func verdictLine(s *health.Status) string {
 
 // showStatus prints as much as keeps the verdict on the screen, or everything if it cannot stay there.
 func showStatus(w io.Writer, s *health.Status, v view) {
-	for short := v; v.width > 0 && short.omits <= omitNodes; short.omits++ {
+	for short := v; v.width > 0 && short.omits <= omitLesser; short.omits++ {
 		var b strings.Builder
 		if short.status(console.Wrapped(&b, v.width), s); strings.Count(b.String(), "\n") < screenLines {
 			v = short
@@ -147,7 +148,11 @@ func (v view) status(w io.Writer, s *health.Status) {
 		v.problems(w, problems, len(problems))
 		return
 	}
-	fit(w, screenLines-2, len(problems), func(w io.Writer, n int) { v.problems(w, problems, n) })
+	most := len(problems)
+	if v.omits == omitLesser {
+		most = min(most, 1)
+	}
+	fit(w, screenLines-2, most, func(w io.Writer, n int) { v.problems(w, problems, n) })
 }
 
 // problems prints the first n problems. A terminal gets only the titles of their consequences.
