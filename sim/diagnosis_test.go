@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -228,9 +229,10 @@ func (c *schedule) checkMove(from string, took node.Entry, story *why.Story) (by
 	}
 	// These two are true in themselves, but explain no fault.
 	preferred := slices.Equal(story.Cause.Reasons, reasons(problem.Priority)) &&
-		(took.Reason == "preempt" || slices.Index(c.nodes, took.Node) < slices.Index(c.nodes, before))
+		(took.Reason == "preempt" || slices.Index(c.nodes, took.Node) < slices.Index(c.nodes, cmp.Or(story.From, before)))
 	expired := slices.Contains(story.Cause.Reasons, problem.LeaseLost) && slices.ContainsFunc(c.w.Journal(), func(e Event) bool {
-		return e.Host == story.Cause.Director && e.Entry.Reason == "no-lease" && e.At < at && at-e.At < 10*time.Second
+		ago := story.Transition.Time.Sub(c.wall(e.At))
+		return e.Host == story.Cause.Director && e.Entry.Reason == "no-lease" && ago >= 0 && ago < 10*time.Second
 	})
 	if len(story.Cause.Reasons) > 0 && !preferred && !expired {
 		c.isFalse("%s explains the takeover of %s at %v by %+v: %s", from, took.Node, at, story.Cause, story.Because)

@@ -56,7 +56,8 @@ func (p *past) absence(t node.Entry, old string) *node.Entry {
 			e.Event == node.EventWorkerDied && e.Instance == "vrrp", e.Event == node.EventHostUncleanStop:
 			return &p.Entries[k]
 		case e.Event == node.EventClusterNoQuorum && e.Time.Sub(t.Time) < noticeSpan && !p.restarted(old, silent, e.Time) &&
-			p.stallAt(old, t.Time) == nil && !p.linkLost(old, silent, e.Time) && (heardOwner(t) == "" || p.sender(t) == old):
+			p.stallAt(old, t.Time) == nil && !p.linkLost(old, silent, e.Time) && old != t.Node &&
+			(heardOwner(t) == "" || p.sender(t) == old):
 			return cmp.Or(p.filteredDuring(e, t), &p.Entries[k])
 		case end.IsZero() && e.Time.After(t.Time) && (e.Event.Subject() == "vrrp" || isStart(e)):
 			end = e.Time.Add(noticeSpan) // it is running again

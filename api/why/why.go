@@ -245,10 +245,15 @@ func undone(ev *api.Events, t node.Entry, old string) *Story {
 
 // explainAt explains how a director became owner at a given time. Transitions from end on are left out.
 func explainAt(ev *api.Events, instance, owner string, at, end time.Time) (*Story, error) {
-	if quit := find(ev.Entries, func(e node.Entry) bool {
-		return e.Node == owner && e.Instance == instance && e.From == "MASTER" && e.Time.After(at)
-	}); quit != nil && !GaveWay(*quit) && quit.Time.Before(end) {
-		end = quit.Time
+	owns := map[string]bool{} // the owner, and those that took over from it at once
+	for _, e := range ev.Entries {
+		switch {
+		case !isState(e) || e.Instance != instance || e.Time.Before(at) || !e.Time.Before(end):
+		case e.To == "MASTER":
+			owns[e.Node] = true
+		case e.From == "MASTER" && owns[e.Node] && !GaveWay(e):
+			end = e.Time // the next move begins
+		}
 	}
 	was := *ev
 	was.Entries = slices.DeleteFunc(slices.Clone(ev.Entries), func(e node.Entry) bool {

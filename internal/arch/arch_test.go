@@ -148,7 +148,7 @@ var layer = map[string][]string{
 	"agent/messenger": {"agent/alert", "agent/events", "agent/fleet", "agent/identity", "agent/webhook",
 		"api", "cluster", "cluster/stream", "config", "node", "node/host/clock", "node/host/notify",
 		"api/health", "internal/pulse"},
-	"agent/fleet": {"internal/problem", "internal/released", "api/why", "internal/nowait", "agent/identity", "api", "cluster", "cluster/stream", "api/health"},
+	"agent/fleet": {"internal/pulse", "internal/problem", "internal/released", "api/why", "internal/nowait", "agent/identity", "api", "cluster", "cluster/stream", "api/health"},
 	"agent/identity": {"internal/problem", "api", "api/remote", "cluster", "cluster/raftstore", "internal/durable", "internal/memberkey",
 		"internal/textfile", "node/host/statedir"},
 	"agent/internal/legacy": {"agent/identity", "cluster", "cluster/raftstore",
