@@ -79,6 +79,7 @@ type Messenger struct {
 	looking   bool // a status is being fetched
 	lookAgain bool
 	sends     bool
+	lingers   bool // it keeps the role for one more look
 	kept      []byte
 	news      <-chan api.News
 	leave     func()
@@ -184,7 +185,10 @@ func (m *Messenger) take(ctx context.Context, v any) {
 			m.nextSave = time.After(time.Second)
 		}
 	case role:
-		if v.sends = v.sends && m.rules.Any(); v.sends != m.sends {
+		// The end of a partition takes the role away just as a waiting request gets through. Unless its
+		// answer is recorded, nobody resolves that alert.
+		v.sends = v.sends && m.rules.Any()
+		if m.lingers = !m.lingers && m.sends && !v.sends && len(m.open) > 0; !m.lingers && v.sends != m.sends {
 			m.follow(v.sends)
 			m.setRole(ctx, v.sends)
 		}

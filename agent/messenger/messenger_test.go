@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"quorate/agent/alert"
+	"quorate/agent/events"
 	"quorate/api/health"
+	"quorate/node"
 	"quorate/node/host/clock"
 )
 
@@ -34,4 +36,15 @@ func TestPostAfterTheRoleIsGone(t *testing.T) {
 		}
 	}
 	t.Error("there was no message")
+}
+
+func TestRoleOutlastsARequestInFlight(t *testing.T) {
+	m := New(Config{Feed: &events.Feed{}, Finding: func(node.Condition) {}})
+	m.machine, m.leave = alert.New(0, nil), func() {}
+	m.sends, m.open[1] = true, 1
+	for _, want := range []bool{true, false} {
+		if m.take(t.Context(), role{}); m.sends != want {
+			t.Fatalf("sends is %v", m.sends)
+		}
+	}
 }

@@ -130,6 +130,9 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 	case e.Event == node.EventVRRPConflict:
 		is(problem.Rejected)
 		c.Peer, text = old, fmt.Sprintf("it rejects the adverts of %s (%s), so the two configurations differ", old, e.Reason)
+	case e.Event == node.EventVRRPClaimed:
+		is(problem.Rejected)
+		c.Peer, text = old, fmt.Sprintf("it uses virtual_router_id %s, but %s uses %s", f.Want, old, f.Got)
 	case e.Event == node.EventWorkerDied:
 		is(problem.WorkerDied)
 		if n, span := p.deaths(e); n >= crashLoop {

@@ -58,8 +58,11 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 		if e.Instance != t.Instance || e.Time.Before(since) || e.Time.After(t.Time.Add(api.MoveSpan)) {
 			continue
 		}
-		switch {
-		case left != nil && e.Node == left.Node && e.Event == node.EventVRRPPriority &&
+		loser := left != nil && e.Node == left.Node
+		switch f := e.Facts; {
+		case e.Event == node.EventVRRPPriority && !e.First && f.Ours != f.Theirs && (f.Ours > f.Theirs) == loser:
+			// This change worked against the move.
+		case loser && e.Event == node.EventVRRPPriority &&
 			!e.Time.After(left.Time):
 			found, first = &es[k], false
 		case e.Node != t.Node, e.Time.After(t.Time): // by the same clock

@@ -122,7 +122,8 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 		case e.Node == old && e.Event == node.EventVRRPMute && e.Instance == t.Instance && e.Time.Sub(t.Time) < noticeSpan,
 			e.Node == t.Node && e.Event == node.EventVRRPFiltered && p.sender(e) == old && p.lostAt(e, t, old):
 			return cmp.Or(p.stallAt(old, t.Time), &p.Entries[k])
-		case e.Node == t.Node && e.Instance == t.Instance && e.Event == node.EventVRRPConflict && p.sender(e) == old &&
+		case e.Node == t.Node && e.Instance == t.Instance && p.sender(e) == old &&
+			(e.Event == node.EventVRRPConflict || e.Event == node.EventVRRPClaimed && e.Facts.Got != "") &&
 			t.Reason == "master-down" && e.Time.Sub(t.Time).Abs() < noticeSpan:
 			return &p.Entries[k]
 		case here && (e.Event == node.EventVRRPSilent || e.Event == node.EventVRRPDeaf && p.lostAt(e, t, old)):

@@ -164,7 +164,7 @@ var table = []Spec{
 	{"vrrp.failover", Remark, NoImpact, 0, "a manual failover is in effect", nil},
 	{"vrrp.fault", Warning, Redundancy, notifies | rollsBack, "an instance is in FAULT", []Code{"bfd.down"}},
 	{"vrrp.filtered", Critical, Redundancy, notifies | rollsBack, "a director's firewall drops adverts",
-		[]Code{"vrrp.deaf"}},
+		[]Code{"vrrp.deaf", "vrrp.claimed"}},
 	{"vrrp.foreign-owner", Critical, Clients, notifies, "a router outside the cluster owns a VIP", nil},
 	{"vrrp.looped", Warning, Redundancy, notifies, "a director receives its own frames", nil},
 	{"vrrp.moved", Warning, Redundancy, notifies, "an advert sender's MAC address alternates", nil},

@@ -47,11 +47,8 @@ func (e *Elector) claimed(ev event.Claimed) {
 				c.Todo = "both hosts are directors, so check the network between " + name + " and the " +
 					"director that reports this. Then run clusterctl status on both"
 			}
-			if at := slices.IndexFunc(e.routers.rows, func(r *routerRow) bool {
-				return r.known && r.MAC == ev.MAC && r.vrid != i.key().vrid && slices.Contains(r.VIPs, ev.Addr)
-			}); at >= 0 {
-				c.Text += fmt.Sprintf(". It advertises the VIP with virtual_router_id %d instead of %d",
-					e.routers.rows[at].vrid, i.key().vrid)
+			if r := i.otherVRID(e, ev); r != nil {
+				c.Text += fmt.Sprintf(". It advertises the VIP with virtual_router_id %d instead of %d", r.vrid, i.key().vrid)
 				c.Todo = "if both hosts are to share the VIP, give them the same virtual_router_id. Otherwise, " + c.Todo
 			}
 			lasts := e.recordCondition(c, claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
@@ -66,6 +63,17 @@ func (e *Elector) claimed(ev event.Claimed) {
 	}
 }
 
+// otherVRID returns the router that advertises a claimed VIP under another VRID, or nil.
+func (i *instance) otherVRID(e *Elector, ev event.Claimed) *routerRow {
+	for _, r := range e.routers.rows {
+		if r.known && r.MAC == ev.MAC && r.vrid != i.key().vrid && slices.Contains(r.VIPs, ev.Addr) &&
+			e.now-r.last < HeardEvery*3/2 {
+			return r
+		}
+	}
+	return nil
+}
+
 // reportClaim logs a claim. It becomes a condition only if it lasts, because elections briefly have two
 // masters.
 func (e *Elector) reportClaim(i *instance, ev event.Claimed, outcome string) {
@@ -77,7 +85,11 @@ func (e *Elector) reportClaim(i *instance, ev event.Claimed, outcome string) {
 				name, MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, outcome, more, shellescape.Quote(i.cfg.Name))})
 			return
 		}
-		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
+		var facts event.Facts
+		if r := i.otherVRID(e, ev); r != nil {
+			facts.Peer, facts.Got, facts.Want = r.src, fmt.Sprint(r.vrid), fmt.Sprint(i.key().vrid)
+		}
+		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPClaimed, Warn: true, Facts: facts, Detail: fmt.Sprintf(
 			"address conflict: host %s claims this director's VIP %s on %s (seen in its %s); %s%s. If "+
 				"this persists, remove %s from that host",
 			MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, outcome, more, ev.Addr)})
