@@ -80,8 +80,8 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 		found != nil && found.Time.Before(until) {
 		if push := pushed(es, t, old, until); push != nil {
 			return push
-		} else if first {
-			return nil
+		} else if first && p.between(t.Node, until, t.Time, func(e node.Entry) bool { return e.From == "INIT" }) == nil {
+			return nil // unless it waited for the rest of its sync group to start
 		}
 	}
 	switch {
