@@ -2,6 +2,7 @@ package netnstests
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -77,7 +78,8 @@ func (a *arpWatch) watch(ctx context.Context, l *netns.Lab, host string) error {
 		for frame := make([]byte, 256); ctx.Err() == nil; {
 			asked := time.Now()
 			for _, addr := range a.addrs {
-				if _, err := conn.WriteTo(whoHas(addr), &packet.Addr{HardwareAddr: layers.EthernetBroadcast}); err != nil {
+				_, err := conn.WriteTo(whoHas(addr), &packet.Addr{HardwareAddr: layers.EthernetBroadcast})
+				if errors.Is(err, unix.ENXIO) || errors.Is(err, unix.ENODEV) { // any other error loses only this request
 					return
 				}
 			}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -133,6 +134,16 @@ vrrp_instance VI_1 {
 		return "VI_1 (" + vip.String() + ") moved from " + from + " to " + to
 	}
 	next("VI_1 (" + vip.String() + ") is now owned by d1")
+	// The mail is in the spool before the server accepts it. If the leader dies in between, the next one repeats it.
+	w.eventually(10*time.Second, "the others know that all receivers have the message", func() string {
+		for _, d := range []string{"d2", "d3"} {
+			record, _ := os.ReadFile(filepath.Join(w.director(d).StateDir, "alerts.json"))
+			if !strings.Contains(string(record), "VI_1") || strings.Contains(string(record), `"pending"`) {
+				return d + " has " + string(record)
+			}
+		}
+		return ""
+	})
 	for _, leads := range []bool{true, false} {
 		if leader := w.status("d1").Leader; (leader == "d1") != leads {
 			t.Fatalf("%s leads the cluster", leader)
