@@ -58,6 +58,7 @@ func TestStandaloneCommands(t *testing.T) {
 	w.startFromFile("d1", conf)
 	w.owned(15*time.Second, "d1", vip, "d1") // before d2 starts, which could be first on a busy machine
 	w.startFromFile("d2", w.write("d2.conf", pairConf), "-P", "--metrics-address", ":9377")
+	w.owned(15*time.Second, "d1", vip, "d1", "d2")
 	if len(w.running("d1", "clusterd: cluster")) > 0 {
 		t.Error("the API worker runs before the first request")
 	}
