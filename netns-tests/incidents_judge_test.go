@@ -366,8 +366,8 @@ func (s *scene) examineWitness() {
 	}
 }
 
-// mend runs the suggested remedies, which must end the problem, and then repairs what they cannot.
-func (s *scene) mend() {
+// repairFault runs the suggested remedies, which must end the problem, and then repairs what they cannot.
+func (s *scene) repairFault() {
 	var remedies []remedy
 	for _, p := range s.problems() {
 		if len(p.Remedies) > s.remedy && !s.passes {

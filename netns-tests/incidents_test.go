@@ -235,7 +235,7 @@ func TestIncidents(t *testing.T) {
 			s.began = time.Now()
 			in.stage(s)
 			s.judgeIncident()
-			s.mend()
+			s.repairFault()
 			s.judgeRecovery()
 		})
 	}

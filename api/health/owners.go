@@ -40,7 +40,7 @@ func stranger(l VIPLine, cs []claim) string {
 	return l.Heard
 }
 
-// judgeHeard tells of an owner that is no member, or one that was given up.
+// judgeHeard reports an owner that is not a member, or that a recovery has dropped.
 func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report) {
 	if m, by := givenUpAt(l.Heard, reports); by != nil {
 		s.note(Degraded, problem.ForeignOwner, l.Instance,

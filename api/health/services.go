@@ -319,8 +319,8 @@ func ownerOf(owner map[netip.Addr]string, service string) string {
 	return ""
 }
 
-// mergeHomeless tells of services whose address no director has. One that does not answer may have
-// it.
+// mergeHomeless reports services whose address no director holds. An unreachable director may
+// still hold it.
 func (s *Status) mergeHomeless(reports []Report) {
 	lack := map[string]int{}
 	directors := 0

@@ -23,7 +23,7 @@ type Command struct {
 // Changes says whether it does more than to look.
 func (c Command) Changes() bool { return c.Verb != "why" }
 
-// buttons are the labels of the remedies that a screen can carry out, by their verbs.
+// buttons are the labels of the remedies that the dashboard and top can run, by subcommand.
 var buttons = map[string]string{"confirm": "Confirm", "rollback": "Roll back", "undrain": "Undrain",
 	"rs ready": "Return to service", "failover --undo": "Clear override", "why": "Explain"}
 

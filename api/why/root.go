@@ -42,7 +42,7 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 			return found
 		}
 	}
-	// The new owner is better: somebody's priority has changed, or it was not there before.
+	// The new owner has the higher priority: either a priority changed, or it has just started.
 	var since time.Time // the last change of owner before this one
 	for _, r := range p.reigns() {
 		if r.at.Before(t.Time) && r.who != t.Node {

@@ -6,7 +6,7 @@ import (
 	"quorate/cluster"
 )
 
-// leaderSilence is how long lease time may stand still before another member takes the lead.
+// leaderSilence is how long lease time may stop advancing before another member becomes the leader.
 const leaderSilence = 2500 * time.Millisecond
 
 // leaseTimer is one member's state for advancing the leases of cluster.Store.
