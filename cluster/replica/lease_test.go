@@ -103,6 +103,29 @@ func TestLeaseOfDeadLeader(t *testing.T) {
 	}
 }
 
+// A member that leads right after its start counts no time from before that start.
+func TestLeaseAfterRestart(t *testing.T) {
+	const ttl = 5 * time.Second
+	for seed := range uint64(10) {
+		l := newLab(t, seed)
+		l.run(4 * time.Second)
+		for n, c := range []cluster.Command{{Lease: cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: ttl}},
+			{Txn: cluster.Txn{Then: []cluster.Op{{Key: "/leased", Value: []byte("x"), Lease: 1}}}}} {
+			c.ID = cluster.RequestID{1, byte(n)}
+			l.m[0].Step(l.now, Propose{ID: c.ID, Data: c.Encode()})
+			l.rest(1)
+			l.run(0)
+		}
+		for id := range uint64(3) {
+			l.start(id + 1)
+		}
+		l.run(ttl - 100*time.Millisecond)
+		if _, there := keys(l.m[0]).Get("/leased"); !there {
+			t.Errorf("seed %d: the lease ended early", seed)
+		}
+	}
+}
+
 // TestLeasesOfOthers: a member could end the leases of all others. Only the leader tells the time,
 // and the rules judge the rest.
 func TestLeasesOfOthers(t *testing.T) {

@@ -79,6 +79,7 @@ func New(now time.Duration, cfg Config, from State) (r *Replica, err error) {
 	r = &Replica{cfg: cfg, state: cfg.Machine(), now: now, tickAt: now + cfg.Tick}
 	r.fresh = from.Snapshot == nil && len(from.Entries) == 0 && raft.IsEmptyHardState(from.HardState)
 	r.ticks = uint64(claimTimeouts * cfg.ElectionTicks) // whatever went on before, it has nobody to wait for
+	r.grownAt = r.ticks                                 // those ticks have not passed, and must not count against leases
 	r.storage = &logStorage{MemoryStorage: raft.NewMemoryStorage(), r: r}
 	if from.Snapshot != nil {
 		md := from.Snapshot.GetMetadata()
