@@ -61,7 +61,8 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.Socket == nil {
 		defer func() { _ = os.Remove(filepath.Join(cfg.RunDir, "ctl.sock")) }()
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	stopped := ctx
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	s.configs.Pushes.Life = ctx
 	var wg sync.WaitGroup
@@ -88,7 +89,11 @@ func Run(ctx context.Context, cfg Config) error {
 		filepath.Join(cfg.RunDir, "ctl.sock"))
 	s.monitor.ReportPrivileges(cfg.AsRoot)
 
-	<-ctx.Done()
+	<-stopped.Done()
+	if cfg.Upgrading != nil && cfg.Upgrading() {
+		s.leases.PrepareUpgrade()
+	}
+	cancel()
 	stop()
 	finish()
 	return nil
@@ -145,7 +150,7 @@ func RunWorker(ctx context.Context, cfg Config) error {
 	host.NameProcess("clusterd: cluster")
 	time.AfterFunc(startRest, supervisor.GiveBack)
 	if w := supervisor.InheritedWatchdog(); w != nil {
-		cfg.Watchdog = w
+		cfg.Watchdog, cfg.Upgrading = w, w.Upgrading
 	}
 	sock, err := supervisor.InheritedSocket()
 	if err != nil {

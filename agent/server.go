@@ -73,6 +73,8 @@ type Config struct {
 
 	// Watchdog is the parent process, which starts dead workers again; nil: there is none.
 	Watchdog interface{ Silent() bool }
+	// Upgrading reports whether an upgrade is the reason why the worker is stopped. nil means never.
+	Upgrading func() bool
 	// Procs is told when the worker is busy; nil: GOMAXPROCS stays as it is.
 	Procs *procs.Governor
 
@@ -154,6 +156,13 @@ func newServer(cfg Config) (*Server, error) {
 	s.leader = &leader.Duties{Self: self, Fleet: s.fleet, Keys: s.keys}
 	s.monitor = &monitor.Monitor{Self: self, Store: store}
 	s.leases = leases.New(leases.Config{Self: self.Name(), Lost: s.peers.QuorumLostEverywhere,
+		Rules: func(ctx context.Context, m cluster.Member) int {
+			st, err := s.fleet.Client(m).Node(ctx)
+			if err != nil {
+				return 0
+			}
+			return rules.VersionOfMember(st)
+		},
 		Tell: func(h holder.Holding) {
 			s.workers.NotifyVRRP(supervisor.Message{Kind: supervisor.KindLeases, Holding: &h})
 		}})

@@ -15,6 +15,32 @@ type leaseholder struct {
 	seen int64 // revision of the keys that it knows
 	lost bool  // whether nobody gives leases, as last told
 	wake sched.Alarm
+
+	prepared func() // continues an upgrade
+}
+
+// upgrade replaces all workers at one instant, after an owner has extended its leases.
+func (d *daemon) upgrade() {
+	p := d.proc
+	var replace func()
+	replace = func() {
+		switch {
+		case d.proc != p:
+		case !d.works():
+			d.w.after(100*time.Millisecond, replace)
+		default:
+			d.endProcess()
+			d.inherits = true
+			d.start()
+		}
+	}
+	if d.store == nil || d.store.leases == nil {
+		replace()
+		return
+	}
+	d.store.leases.prepared = replace
+	d.w.after(holder.PrepareTime, replace)
+	d.lease(holder.Upgrading{})
 }
 
 // wantLeases says what the vrrp worker wants, and again each second.
@@ -58,6 +84,10 @@ func (d *daemon) lease(ev holder.Event) {
 	for _, a := range l.Ready() {
 		m.askStore(a)
 	}
+	if l.prepared != nil && l.Prepared() {
+		d.w.after(0, l.prepared)
+		l.prepared = nil
+	}
 	d.setAlarm(&l.wake, l.Deadline, func() {
 		if d.store == m {
 			d.lease(holder.Tick{})
@@ -83,7 +113,7 @@ func (m *storeMember) askStore(a holder.Action) {
 	switch a := a.(type) {
 	case holder.Grant:
 		late(a.ID)
-		m.lease(cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: holder.TTL},
+		m.lease(cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: a.TTL},
 			func(id cluster.LeaseID, err error) {
 				answer(holder.Answered{ID: a.ID, Lease: id, Err: err})
 			})

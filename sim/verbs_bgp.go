@@ -55,15 +55,13 @@ func (h *Host) supervised() error {
 	return nil
 }
 
-// Upgrade replaces all workers at one instant.
+// Upgrade replaces all workers.
 func (b backend) Upgrade(nodes []string) error {
 	return b.each(nodes, func(h *Host) error {
 		if err := h.supervised(); err != nil {
 			return err
 		}
-		h.d.endProcess()
-		h.d.inherits = true
-		h.d.start()
+		h.d.upgrade()
 		return nil
 	})
 }

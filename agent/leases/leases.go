@@ -21,6 +21,8 @@ type Config struct {
 	// Lost says whether most directors are in touch with this one and have no majority, see
 	// holder.Holding. It is asked while this one has none.
 	Lost func(context.Context) bool
+	// Rules returns the newest store schema that a member supports, or 0 if it does not answer.
+	Rules func(context.Context, cluster.Member) int
 }
 
 // Keeper has the leases of one director.
@@ -29,7 +31,9 @@ type Keeper struct {
 	kick  chan struct{}
 	used  chan struct{} // closed by the first Want
 	first sync.Once
-	mu    sync.Mutex
+	// upgrade has the channel that Run closes when the leases are prepared for an upgrade.
+	upgrade chan chan<- struct{}
+	mu      sync.Mutex
 	// want is what the vrrp worker has said last; nil: nothing yet, and news are what it has to be
 	// told of or has told besides.
 	want *holder.Want
@@ -38,7 +42,8 @@ type Keeper struct {
 
 // New returns one that does nothing before Run.
 func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, kick: make(chan struct{}, 1), used: make(chan struct{})}
+	return &Keeper{cfg: cfg, kick: make(chan struct{}, 1), used: make(chan struct{}),
+		upgrade: make(chan chan<- struct{})}
 }
 
 // Want takes what the vrrp worker says.
@@ -56,6 +61,25 @@ func (k *Keeper) Begun() {
 	k.news = append(k.news[:0], holder.Begun{})
 	k.mu.Unlock()
 	k.wake()
+}
+
+// PrepareUpgrade extends the leases to holder.UpgradeTTL, so that they outlast a slow start of the new
+// workers. If the store does not answer in time, they keep their normal length.
+func (k *Keeper) PrepareUpgrade() {
+	select {
+	case <-k.used:
+	default:
+		return
+	}
+	limit, prepared := time.After(holder.PrepareTime), make(chan struct{})
+	select {
+	case k.upgrade <- prepared:
+		select {
+		case <-prepared:
+		case <-limit:
+		}
+	case <-limit:
+	}
 }
 
 func (k *Keeper) wake() {
@@ -98,6 +122,7 @@ func (k *Keeper) Run(ctx context.Context, st cluster.Store) {
 	k.wake()
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
+	var prepared chan<- struct{}
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -106,6 +131,8 @@ func (k *Keeper) Run(ctx context.Context, st cluster.Store) {
 			h.Step(clock.Instant(), ev)
 		case <-alarm.C:
 			h.Step(clock.Instant(), holder.Tick{})
+		case prepared = <-k.upgrade:
+			h.Step(clock.Instant(), holder.Upgrading{})
 		case <-k.kick:
 			k.mu.Lock()
 			news := k.news
@@ -123,7 +150,11 @@ func (k *Keeper) Run(ctx context.Context, st cluster.Store) {
 				k.cfg.Tell(t.Holding)
 				continue
 			}
-			asking.Go(func() { say(ask(ctx, st, a)) })
+			asking.Go(func() { say(k.ask(ctx, st, a)) })
+		}
+		if prepared != nil && h.Prepared() {
+			close(prepared)
+			prepared = nil
 		}
 		if at, ok := h.Deadline(); ok {
 			alarm.Reset(at - clock.Instant())
@@ -132,14 +163,14 @@ func (k *Keeper) Run(ctx context.Context, st cluster.Store) {
 }
 
 // ask carries out one action.
-func ask(ctx context.Context, st cluster.Store, a holder.Action) (out holder.Answered) {
+func (k *Keeper) ask(ctx context.Context, st cluster.Store, a holder.Action) (out holder.Answered) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	switch a := a.(type) {
 	case holder.Grant:
 		out.ID = a.ID
-		if out.Err = rules.Understood(st, 5, "using leases"); out.Err == nil {
-			out.Lease, out.Err = st.Grant(ctx, holder.TTL)
+		if out.Err = k.mayGrant(ctx, st, a.TTL); out.Err == nil {
+			out.Lease, out.Err = st.Grant(ctx, a.TTL)
 		}
 	case holder.KeepAlive:
 		out.ID, out.Err = a.ID, st.KeepAlive(ctx, a.Lease)
@@ -148,6 +179,17 @@ func ask(ctx context.Context, st cluster.Store, a holder.Action) (out holder.Ans
 		_, out.Err = st.Txn(ctx, a.Txn)
 	}
 	return out
+}
+
+// mayGrant refuses what the leader's release would take for a member's misbehaviour.
+func (k *Keeper) mayGrant(ctx context.Context, st cluster.Store, ttl time.Duration) error {
+	now := st.Status()
+	for _, m := range now.Members {
+		if ttl != holder.TTL && m.ID == now.Leader && m.ID != now.Self.ID && k.cfg.Rules(ctx, m) < rules.NewFeatures {
+			return errors.New("the store's leader may not support longer leases")
+		}
+	}
+	return rules.Understood(st, 5, "using leases")
 }
 
 // follow tells of each change of a key.

@@ -57,8 +57,9 @@ func ownerLease(p cluster.Proposal, l cluster.LeaseChange) error {
 	}
 	switch l.Kind {
 	case cluster.LeaseGrant:
-		if l.Time != holder.TTL {
-			return fmt.Errorf("invalid lease duration %v: it must be %v", l.Time, holder.TTL)
+		if l.Time != holder.TTL && l.Time != holder.UpgradeTTL {
+			return fmt.Errorf("invalid lease duration %v: it must be %v or %v", l.Time, holder.TTL,
+				holder.UpgradeTTL)
 		}
 		return nil
 	case cluster.LeaseKeepAlive:

@@ -1,6 +1,7 @@
 package holder
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -19,6 +20,10 @@ const (
 	TTL = 5 * time.Second
 	// Drift is by how much one clock may be faster than another one.
 	Drift = TTL / 10
+	// UpgradeTTL is the time to live of the lease that lasts while an upgrade replaces the workers.
+	UpgradeTTL = 3 * TTL
+	// PrepareTime is how long an upgrade waits for that lease.
+	PrepareTime = 2 * time.Second
 
 	renewals = 4 // within TTL
 	silence  = 3 * time.Second
@@ -41,11 +46,27 @@ type Holding struct {
 	Until time.Duration `json:"until,omitempty"` // up to this instant
 	// Others have the lease of an instance that wants it here: the director, by the instance.
 	Others map[string]string `json:"others,omitempty"`
+	// Unsettled means that this director cannot take some of those leases yet, even if they are given up.
+	// It must not ask for them.
+	Unsettled bool `json:"unsettled,omitempty"`
 	// Lost: nobody gives leases, and no other part of the cluster does either: most directors are
 	// in touch with this one and say the same. It takes effect at Until, before which other directors
 	// may still have leases. It is reported earlier, so that an owner knows it when its own lease ends.
 	Lost bool   `json:"lost,omitempty"`
 	Why  string `json:"why,omitempty"` // no more leases come, for people
+	// Mark asks for a confirmation: the vrrp worker repeats it in Want once it has saved this Holding.
+	Mark time.Duration `json:"mark,omitempty"`
+	// Limit means that only Until and Mark count: the previous Holding stays, but ends no later than Until.
+	Limit bool `json:"limit,omitempty"`
+}
+
+// Then returns what the vrrp worker holds after it was told next.
+func (was Holding) Then(next Holding) Holding {
+	if !next.Limit {
+		return next
+	}
+	was.Until, was.Mark = min(was.Until, next.Until), next.Mark
+	return was
 }
 
 // Event is an input.
@@ -63,7 +84,11 @@ type (
 		// Owned are those of them that this director owns without a lease: there was nobody who
 		// gave one, or it has just begun to need one. It gets theirs before anybody else.
 		Owned []string
+		Mark  time.Duration // of the last Holding
 	}
+	// Upgrading says that all workers are about to be replaced. The machine moves its keys to a lease of
+	// UpgradeTTL, and should end as soon as it is Prepared.
+	Upgrading struct{}
 	// Begun says that there is another vrrp worker, which knows nothing.
 	Begun struct{}
 	// Keys are all with Prefix, as the store has them here, after each change.
@@ -80,19 +105,23 @@ type (
 	Tick struct{}
 )
 
-func (Want) event()     {}
-func (Begun) event()    {}
-func (Keys) event()     {}
-func (Answered) event() {}
-func (Lost) event()     {}
-func (Tick) event()     {}
+func (Want) event()      {}
+func (Begun) event()     {}
+func (Upgrading) event() {}
+func (Keys) event()      {}
+func (Answered) event()  {}
+func (Lost) event()      {}
+func (Tick) event()      {}
 
 // Action is an output, to be carried out at once. For all but Tell an Answered must follow.
 type Action interface{ action() }
 
 type (
-	// Grant wants a lease for TTL.
-	Grant struct{ ID uint64 }
+	// Grant wants a lease.
+	Grant struct {
+		ID  uint64
+		TTL time.Duration
+	}
 	// KeepAlive renews it.
 	KeepAlive struct {
 		ID    uint64
@@ -130,7 +159,12 @@ type Holder struct {
 
 	// young: until then, or until it has renewed all, the vrrp worker knows more than this machine,
 	// from the one before it.
-	young  time.Duration
+	young time.Duration
+	// mark is Holding.Mark. The previous machine may have promised a lease of UpgradeTTL, so this one
+	// takes no key before the vrrp worker has confirmed a mark, and with it the shorter time.
+	mark, confirmed time.Duration
+	upgrade         upgrade
+
 	first  bool            // no Keys have come yet
 	lease  cluster.LeaseID // 0: none
 	until  time.Duration   // it lasts at least
@@ -141,6 +175,7 @@ type Holder struct {
 	why    string
 	renew  question
 	writes question
+	stale  bool // no Keys have come since the last Write
 	asks   uint64
 	told   Holding
 	out    []Action
@@ -155,7 +190,8 @@ type question struct {
 
 // New returns the machine of a director. There may have been another one for it until now.
 func New(now time.Duration, self string) *Holder {
-	return &Holder{self: self, now: now, first: true, young: now + TTL, keys: map[string]cluster.KV{},
+	return &Holder{self: self, now: now, first: true, young: now + TTL, mark: max(now, 1),
+		keys:   map[string]cluster.KV{},
 		owners: map[string]string{}, dropped: map[string]int64{}, skews: map[string]time.Duration{},
 		free: map[string]time.Duration{}, leased: map[string]bool{}}
 }
@@ -166,12 +202,19 @@ func (h *Holder) Step(now time.Duration, ev Event) {
 	switch ev := ev.(type) {
 	case Want:
 		h.number, h.wanted, h.owned, h.heard = ev.Number, slices.Clone(ev.Names), slices.Clone(ev.Owned), h.now
+		if ev.Mark == h.mark {
+			h.confirmed = ev.Mark
+		}
 		clear(h.skews)
 		for k, priority := range ev.Priorities[:min(len(ev.Priorities), len(ev.Names))] {
 			h.skews[ev.Names[k]] = time.Duration(256-int(priority)) * skew
 		}
 	case Begun:
-		h.heard, h.told = h.now, Holding{Until: -1}
+		if h.told = (Holding{Until: -1}); h.heard != 0 { // before the first Want, nothing may be given up
+			h.heard = h.now
+		}
+	case Upgrading:
+		h.upgrade.begun, h.renew.next = true, h.now // the renewal helps if the longer lease is refused
 	case Keys:
 		h.take(ev.List)
 	case Answered:
@@ -185,7 +228,7 @@ func (h *Holder) Step(now time.Duration, ev Event) {
 		}
 		h.lost, h.gap = ev.Is, h.gap || ev.Is
 	}
-	if h.gone() && h.now >= max(h.told.Until, h.young) { // an earlier machine may have told it more
+	if h.gone() && h.confirmed != 0 && h.now >= max(h.told.Until, h.young, h.upgrade.until) {
 		h.wanted = nil
 	}
 }
@@ -206,13 +249,11 @@ func (h *Holder) take(list []cluster.KV) {
 		if h.dropped[name] != kv.ModRev {
 			delete(h.dropped, name)
 		}
-		// What a cluster worker before this one has made it may have asked to delete, too: each key
-		// is written anew.
-		if h.first && h.owners[name] == h.self {
-			h.lease, h.dropped[name] = kv.Lease, kv.ModRev
+		if h.owners[name] == h.self {
+			h.moved(kv.Lease)
 		}
 	}
-	h.first = false
+	h.first, h.stale, h.writes.next = false, false, 0
 	maps.DeleteFunc(h.dropped, func(name string, _ int64) bool { _, there := h.keys[name]; return !there })
 }
 
@@ -229,7 +270,7 @@ func (h *Holder) answered(ev Answered) {
 		h.renew = question{next: asked + TTL/renewals}
 		switch {
 		case errors.Is(ev.Err, cluster.ErrLeaseNotFound):
-			h.lease, h.until, h.renew.next, h.young = 0, 0, h.now, 0
+			h.lease, h.until, h.renew.next = 0, 0, h.now
 		case ev.Err != nil:
 			h.why, h.renew.next = "the store cannot be written: "+ev.Err.Error(), h.now+retry
 		default:
@@ -246,9 +287,11 @@ func (h *Holder) answered(ev Answered) {
 			}
 			h.until, h.why = asked+TTL-Drift, ""
 		}
+	case h.upgrade.grant.id:
+		h.upgrade.granted(ev)
 	case h.writes.id:
-		h.writes = question{}
-		if ev.Err != nil {
+		// Until the next Keys show what it did, the same write would only be repeated.
+		if h.writes = (question{}); ev.Err != nil || h.stale {
 			h.writes.next = h.now + retry
 		}
 	}
@@ -256,19 +299,26 @@ func (h *Holder) answered(ev Answered) {
 
 // Ready returns what is to be done now.
 func (h *Holder) Ready() []Action {
-	if h.renew.id == 0 && h.now >= h.renew.next && h.busy() {
+	if h.renew.id == 0 && h.now >= h.renew.next && h.busy() && h.upgrade.lease == 0 {
 		if h.lease == 0 {
-			h.out = append(h.out, Grant{h.ask(&h.renew)})
+			h.out = append(h.out, Grant{h.ask(&h.renew), TTL})
 		} else {
 			h.out = append(h.out, KeepAlive{h.ask(&h.renew), h.lease})
 		}
 	}
+	if u := &h.upgrade; u.begun && u.grant == (question{}) && h.holdsAny() {
+		h.out = append(h.out, Grant{h.ask(&u.grant), UpgradeTTL})
+	}
 	if h.writes.id == 0 && h.now >= h.writes.next {
 		if t := h.changes(); len(t.Then) > 0 {
-			h.out = append(h.out, Write{h.ask(&h.writes), t})
+			h.out, h.stale = append(h.out, Write{h.ask(&h.writes), t}), true
 		}
 	}
-	if is := h.holding(); !h.gone() && !h.starting() && !same(is, h.told) {
+	is := h.holding()
+	if h.starting() {
+		is = Holding{Until: h.until, Mark: h.mark, Limit: true}
+	}
+	if !h.gone() && (!is.Limit || h.until != 0 && h.confirmed == 0) && !same(is, h.told) {
 		h.told = is
 		h.out = append(h.out, Tell{is})
 	}
@@ -277,17 +327,21 @@ func (h *Holder) Ready() []Action {
 	return out
 }
 
-// starting says whether the vrrp worker still knows more than this machine, which has to write anew
-// what the one before it had.
+// starting says whether the vrrp worker still knows more than this machine, which has to move the
+// keys of the one before it to its own lease.
 func (h *Holder) starting() bool {
-	return h.now < h.young && (h.until == 0 || slices.ContainsFunc(h.wanted, func(name string) bool {
+	return h.now < h.young && (h.until == 0 || h.first || slices.ContainsFunc(h.wanted, func(name string) bool {
 		return h.owners[name] == h.self && !h.holds(name)
 	}))
 }
 
 // busy says whether a lease is needed. Who may want something soon has it ready.
 func (h *Holder) busy() bool {
-	return h.heard != 0 && !h.gone() || slices.ContainsFunc(slices.Collect(maps.Keys(h.keys)), h.holds)
+	return h.heard != 0 && !h.gone() || h.holdsAny()
+}
+
+func (h *Holder) holdsAny() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(h.keys)), h.holds)
 }
 
 // mayTake says whether an instance may be taken that nobody has. While nobody gave leases somebody
@@ -296,7 +350,7 @@ func (h *Holder) mayTake(name string) bool {
 	if slices.Contains(h.owned, name) {
 		return true
 	}
-	if h.now < h.steady+TTL && !h.leased[name] {
+	if h.unsettled(name) {
 		return false
 	}
 	if h.owners[name] == h.self {
@@ -308,6 +362,9 @@ func (h *Holder) mayTake(name string) bool {
 	}
 	return h.now >= since+h.skews[name]
 }
+
+// unsettled reports whether another director may own the instance without a lease.
+func (h *Holder) unsettled(name string) bool { return h.now < h.steady+TTL && !h.leased[name] }
 
 func (h *Holder) ask(q *question) uint64 {
 	h.asks++
@@ -324,26 +381,28 @@ func (h *Holder) changes() (t cluster.Txn) {
 			t.Then = append(t.Then, cluster.Op{Key: kv.Key})
 		}
 	}
-	if len(t.Then) > 0 || h.lease == 0 || h.now >= h.until {
+	if len(t.Then) > 0 || h.lease == 0 || h.now >= h.until || h.confirmed == 0 {
 		return t
 	}
 	value, _ := json.Marshal(Owner{h.self})
 	maps.DeleteFunc(h.free, func(name string, _ time.Duration) bool {
 		return !slices.Contains(h.wanted, name) || h.owners[name] != ""
 	})
+	lease := cmp.Or(h.upgrade.lease, h.lease)
 	for _, name := range h.wanted {
-		if by := h.owners[name]; h.holds(name) || by != "" && by != h.self || !h.mayTake(name) {
+		by := h.owners[name]
+		if h.holds(name) && h.lease == lease || by != "" && by != h.self || !h.mayTake(name) {
 			continue
 		}
 		t.If = append(t.If, cluster.Compare{Key: Prefix + name, ModRev: h.keys[name].ModRev})
-		t.Then = append(t.Then, cluster.Op{Key: Prefix + name, Value: value, Lease: h.lease})
+		t.Then = append(t.Then, cluster.Op{Key: Prefix + name, Value: value, Lease: lease})
 	}
 	return t
 }
 
 func (h *Holder) holding() (is Holding) {
 	is.Lost = h.lost && h.now >= h.others
-	is.Until, is.Want = h.until, h.number
+	is.Until, is.Want, is.Mark = h.until, h.number, h.mark
 	if h.now >= h.until {
 		is.Until, is.Why = 0, h.why
 	}
@@ -358,6 +417,7 @@ func (h *Holder) holding() (is Holding) {
 				is.Others = map[string]string{}
 			}
 			is.Others[name] = by
+			is.Unsettled = is.Unsettled || h.unsettled(name)
 		}
 	}
 	return is
@@ -365,8 +425,8 @@ func (h *Holder) holding() (is Holding) {
 
 func same(a, b Holding) bool {
 	return slices.Equal(a.Names, b.Names) && a.Want == b.Want && a.Until == b.Until &&
-		maps.Equal(a.Others, b.Others) &&
-		a.Lost == b.Lost && a.Why == b.Why
+		maps.Equal(a.Others, b.Others) && a.Unsettled == b.Unsettled &&
+		a.Lost == b.Lost && a.Why == b.Why && a.Mark == b.Mark && a.Limit == b.Limit
 }
 
 // Deadline is when the next Tick is wanted.
@@ -394,5 +454,6 @@ func (h *Holder) Deadline() (at time.Duration, ok bool) {
 	soonest(h.heard + silence)
 	soonest(h.told.Until)
 	soonest(h.young)
+	soonest(h.upgrade.until)
 	return at, ok
 }

@@ -44,6 +44,7 @@ func TestLostAfterACut(t *testing.T) {
 	const from = time.Minute + 10*time.Second
 	run(from, 0, owner, Keys{})
 	run(from, 0, owner, Want{Number: 1, Names: []string{"A"}})
+	run(from, 0, owner, Want{Number: 2, Names: []string{"A"}, Mark: told[0].Mark})
 	run(from, 0, owner, Keys{[]cluster.KV{{Key: Prefix + "A", Value: []byte(`{"director":"d1"}`), ModRev: 1, Lease: 7}}})
 	if told[0].Until < from+TTL/2 || len(told[0].Names) != 1 {
 		t.Fatalf("the owner has %+v", told[0])
@@ -56,6 +57,60 @@ func TestLostAfterACut(t *testing.T) {
 			t.Fatalf("after %v, with the owner's lease lasting %v: %+v", now-from, told[0].Until-from, told[1])
 		}
 	}
+}
+
+// prepared returns a lab in which d1 owns A and has just ended its workers for an upgrade. d2 wants A too.
+func prepared(t *testing.T) (w *lab, d1 *director) {
+	t.Helper()
+	w = &lab{m: cluster.NewMachine(), beat: 100 * time.Millisecond}
+	for _, name := range []string{"d1", "d2"} {
+		d := &director{name: name, worker: true, since: map[string]uint64{}, speed: 1000}
+		d.h = New(w.at(d), name)
+		w.directors = append(w.directors, d)
+	}
+	d1 = w.directors[0]
+	d1.wants("A")
+	w.expect(t, 2*TTL)
+	w.directors[1].wants("A")
+	w.run(d1, Upgrading{})
+	if w.expect(t, 200*time.Millisecond, "d1"); !d1.h.Prepared() {
+		t.Fatal("the upgrade cannot go on")
+	}
+	d1.h, d1.worker = nil, false
+	return w, d1
+}
+
+// expect lets time pass, in which A has at most one owner, and the named one if there is one.
+func (w *lab) expect(t *testing.T, d time.Duration, owner ...string) {
+	t.Helper()
+	for end := w.now + d; w.now < end; w.pass(20 * time.Millisecond) {
+		w.exchange()
+		if is := w.owners("A"); len(is) > 1 || owner != nil && !slices.Equal(is, owner) {
+			t.Fatalf("at %v the owners are %v", w.now, is)
+		}
+	}
+}
+
+// The owner keeps its lease while it has no workers for longer than TTL, and a power loss right afterwards
+// costs no more than at any other time.
+func TestSlowUpgrade(t *testing.T) {
+	w, d1 := prepared(t)
+	w.expect(t, TTL+2*time.Second, "d1")
+	d1.worker = true
+	w.replace(d1)
+	w.expect(t, 200*time.Millisecond, "d1")
+	d1.h, d1.worker = nil, false
+	w.expect(t, TTL+500*time.Millisecond)
+	w.expect(t, time.Second, "d2")
+}
+
+// The longer lease stays in the store as long as the vrrp worker has not heard that it was shortened.
+func TestUpgradeUnconfirmed(t *testing.T) {
+	w, d1 := prepared(t)
+	w.replace(d1)
+	w.run(d1, d1.want) // it waited in the socket
+	w.expect(t, UpgradeTTL+time.Second)
+	w.expect(t, time.Second, "d2")
 }
 
 // lab is a store with directors around it. Its clock and theirs run at different speeds.
@@ -76,12 +131,13 @@ type director struct {
 	want   Want
 	since  map[string]uint64 // by instance: the Want that it is in since then
 	worker bool
+	inbox  []Holding // told, but not read yet
 }
 
 // wants is what a vrrp worker says when it has let go of what it wants no more.
 func (d *director) wants(names ...string) Want {
 	if !slices.Equal(names, d.want.Names) {
-		d.want = Want{Number: d.want.Number + 1, Names: names}
+		d.want = Want{Number: d.want.Number + 1, Names: names, Mark: d.told.Mark}
 	}
 	for _, n := range []string{"A", "B"} {
 		if !slices.Contains(names, n) {
@@ -118,21 +174,57 @@ func (w *lab) keys() Keys { return Keys{w.m.Range(Prefix)} }
 
 // run gives a director an event.
 func (w *lab) run(d *director, ev Event) {
+	if d.h == nil {
+		return
+	}
 	d.h.Step(w.at(d), ev)
 	for _, a := range d.h.Ready() {
 		if tell, ok := a.(Tell); ok {
-			if d.worker {
-				d.told = tell.Holding
-			}
+			d.inbox = append(d.inbox, tell.Holding)
 			continue
 		}
 		w.pending = append(w.pending, pending{d: d, h: d.h, a: a})
 	}
 }
 
+// read has the vrrp worker take one message, and confirm it.
+func (w *lab) read(d *director) {
+	if d.worker && len(d.inbox) > 0 {
+		d.told, d.inbox = d.told.Then(d.inbox[0]), d.inbox[1:]
+		d.want.Mark = d.told.Mark
+		w.run(d, d.want)
+	}
+}
+
+// replace starts another cluster worker.
+func (w *lab) replace(d *director) {
+	w.pass(time.Millisecond)
+	d.h = New(w.at(d), d.name)
+	w.run(d, w.keys())
+	if d.worker {
+		w.run(d, d.want)
+	}
+}
+
+// exchange delivers everything that is on its way.
+func (w *lab) exchange() {
+	for _, d := range w.directors {
+		if d.worker {
+			w.run(d, d.want)
+		}
+		w.run(d, w.keys())
+		for d.worker && len(d.inbox) > 0 {
+			w.read(d)
+		}
+	}
+	for k := 0; k < 20 && len(w.pending) > 0; k++ {
+		w.answer(0, false)
+	}
+}
+
 func (w *lab) step(t *rapid.T) {
 	d := rapid.SampledFrom(w.directors).Draw(t, "director")
-	switch rapid.IntRange(0, 11).Draw(t, "what") {
+	switch rapid.IntRange(0, 16).Draw(t, "what") {
 	case 0, 1:
 		var names []string
 		for _, n := range []string{"A", "B"} {
@@ -144,11 +236,13 @@ func (w *lab) step(t *rapid.T) {
 			w.run(d, d.wants(names...))
 		}
 	case 2: // the cluster worker dies, and another one starts
-		d.h = New(w.at(d), d.name)
-		w.run(d, w.keys())
-		if d.worker {
-			w.run(d, d.want)
-		}
+		w.replace(d)
+	case 9:
+		w.run(d, Upgrading{})
+	case 10:
+		w.read(d)
+	case 11, 12, 13:
+		w.exchange()
 	case 3: // the vrrp worker stands still; its fence ends with its leases
 		d.worker = false
 	case 4:
@@ -176,7 +270,7 @@ func (w *lab) answer(k int, lost bool) {
 		p.done = &Answered{}
 		switch a := p.a.(type) {
 		case Grant:
-			id, err := w.lease(cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: TTL})
+			id, err := w.lease(cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: a.TTL})
 			*p.done = Answered{a.ID, id, err}
 		case KeepAlive:
 			_, err := w.lease(cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: a.Lease})
@@ -215,6 +309,9 @@ func (w *lab) pass(d time.Duration) {
 			w.elapsed = w.now
 		}
 		for _, d := range w.directors {
+			if d.h == nil {
+				continue
+			}
 			if at, ok := d.h.Deadline(); ok && at <= w.at(d) {
 				w.run(d, Tick{})
 			}
@@ -244,18 +341,15 @@ func (w *lab) judge(t *rapid.T) {
 func (w *lab) calm(t *rapid.T) {
 	for _, d := range w.directors {
 		d.worker = true
+		if d.h.upgrade.begun {
+			w.replace(d)
+		}
 		w.run(d, Begun{})
 		d.wants("A", "B")
 	}
-	for range 200 {
+	for range 300 {
 		w.pass(100 * time.Millisecond)
-		for _, d := range w.directors {
-			w.run(d, d.want)
-			w.run(d, w.keys())
-		}
-		for k := 0; k < 20 && len(w.pending) > 0; k++ {
-			w.answer(0, false)
-		}
+		w.exchange()
 		w.judge(t)
 	}
 	for _, name := range []string{"A", "B"} {

@@ -61,7 +61,12 @@ cluster {
 		func() { g.say("cut %s>* proto=raft", []string{"*", some()}[g.below(2)]) },
 		func() { g.say("disk %s %s", some(), []string{"full", "ok", "slow=300ms", "slow=1500ms"}[g.below(4)]) },
 	}
+	upgrades := wire.NewStream(seed, "leases/upgrades")
 	for range 1 + g.below(5) {
+		if k := int(upgrades.Uint64() % 12); k < len(g.nodes) && g.state[k] == nodeRuns {
+			g.say("upgrade %s", g.nodes[k])
+			g.run(time.Duration(1+upgrades.Uint64()%40) * time.Millisecond / 2) // the fault meets each phase
+		}
 		kinds[g.below(len(kinds))]()
 		g.run(time.Duration(g.below(4000)) * time.Millisecond)
 	}

@@ -115,7 +115,7 @@ func isStopped(pid int) bool {
 }
 
 // envSign is the file descriptor of a file without a name, in which the watchdog notes with each
-// look when that was.
+// look when that was. A ninth byte says whether it is upgrading.
 const envSign = "QUORATE_SIGN_FD"
 
 func (w *watchdog) openSign() error {
@@ -132,7 +132,11 @@ func (w *watchdog) openSign() error {
 }
 
 func (w *watchdog) giveSign() {
-	_, _ = nowait.WriteStart(int(w.sign.Fd()), binary.LittleEndian.AppendUint64(nil, uint64(clock.Instant())))
+	sign := append(binary.LittleEndian.AppendUint64(nil, uint64(clock.Instant())), 0)
+	if w.upgrading {
+		sign[len(sign)-1] = 1
+	}
+	_, _ = nowait.WriteStart(int(w.sign.Fd()), sign)
 }
 
 // WatchdogSign shows a worker whether the watchdog lives. One that is stopped or hangs is noticed
@@ -171,4 +175,11 @@ func (s *WatchdogSign) Silent() bool {
 		s.seen, s.still = now, 0
 	}
 	return s.still >= signLooks
+}
+
+// Upgrading reports whether the watchdog is stopping the workers in order to start a new release.
+func (s *WatchdogSign) Upgrading() bool {
+	var sign [9]byte
+	_, _ = nowait.ReadStart(int(s.f.Fd()), sign[:])
+	return sign[8] == 1
 }

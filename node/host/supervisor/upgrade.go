@@ -44,7 +44,8 @@ func (w *watchdog) upgrade(ctx context.Context) error {
 	}
 	w.Logger.Info("Replacing this process", "binary", path, "version", strings.TrimSpace(string(out)))
 	w.sdNotify(daemon.SdNotifyReloading)
-	w.stopping = true
+	w.stopping, w.upgrading = true, true
+	w.giveSign()
 	w.end(syscall.SIGTERM, func(c *child) bool { return c.Name == "cluster" })
 	if w.flushLog != nil { // exec discards queued lines; wait now, while the vrrp worker still runs
 		w.flushLog()
@@ -52,7 +53,8 @@ func (w *watchdog) upgrade(ctx context.Context) error {
 	w.noticeUpgrade()
 	w.end(syscall.SIGKILL, func(*child) bool { return true })
 	err = w.onThread(func() error { return syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1")) })
-	w.stopping = false
+	w.stopping, w.upgrading = false, false
+	w.giveSign()
 	for _, c := range w.children {
 		if c.dormant() || c.idle {
 			continue

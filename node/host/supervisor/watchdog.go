@@ -171,17 +171,18 @@ type death struct {
 
 type watchdog struct {
 	WatchConfig
-	children []*child
-	deaths   chan death
-	starts   chan *child
-	steady   chan *exec.Cmd // has run for as long as Settled
-	ready    chan string
-	done     chan struct{} // closed when nobody reads the channels above any more
-	sign     *os.File      // see WatchdogSign
-	shown    *os.File      // the same, to read
-	stopping bool
-	final    atomic.Bool // no worker is started again
-	told     bool
+	children  []*child
+	deaths    chan death
+	starts    chan *child
+	steady    chan *exec.Cmd // has run for as long as Settled
+	ready     chan string
+	done      chan struct{} // closed when nobody reads the channels above any more
+	sign      *os.File      // see WatchdogSign
+	shown     *os.File      // the same, to read
+	stopping  bool
+	upgrading bool        // see WatchdogSign.Upgrading
+	final     atomic.Bool // no worker is started again
+	told      bool
 }
 
 func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {

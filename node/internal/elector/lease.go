@@ -38,16 +38,21 @@ type lease struct {
 const leaseGrace = 2 * time.Second
 
 func (e *Elector) setLeases(l event.Leases) {
+	limit := l.Limit
+	l.Holding = e.leases.Then(l.Holding)
 	if e.leases.Lost && e.now >= e.leases.Until && !l.Lost {
 		for _, i := range e.instances {
 			i.own.lease.grace = e.now + leaseGrace
 		}
 	}
 	for _, i := range e.instances { // a renewal that comes late must not wait for the next advert
-		e.leaseFence.changed = e.leaseFence.changed || i.fence.armed && i.fence.until == e.leases.Until
+		e.leaseFence.changed = e.leaseFence.changed || i.fence.armed &&
+			(i.fence.until == e.leases.Until || i.fence.until > l.Until)
 	}
 	e.leases.Leases, e.leases.unsaved = l, true
-	e.endLeaseWait()
+	if !limit {
+		e.endLeaseWait()
+	}
 }
 
 // recoverLeases continues with the previous worker's leases. They stay valid until their end, whichever
@@ -133,7 +138,7 @@ func (e *Elector) wantLeases() {
 	if !e.leases.needed && len(was.Names) == 0 && (e.generations.Running == nil || len(e.leases.saved.Names) == 0) {
 		return
 	}
-	next := holder.Want{Number: was.Number + 1}
+	next := holder.Want{Number: was.Number + 1, Mark: e.leases.Mark}
 	if was.Number == 0 { // a previous worker has used numbers too
 		next.Number = uint64(max(e.now, 1))
 	}
@@ -158,12 +163,13 @@ func (e *Elector) wantLeases() {
 		} else if l.waits == 0 {
 			l.waits = e.now
 		}
-		if by := i.leasedBy(e); waits && by != "" && e.now >= l.askNext {
+		if by := i.leasedBy(e); waits && by != "" && e.now >= l.askNext && !e.leases.Unsettled {
 			l.askNext = e.now + i.cfg.AdvertInt.V
 			i.peers.RequestLease(e.now, by)
 		}
 	}
-	changed := !slices.Equal(next.Names, was.Names) || !slices.Equal(next.Owned, was.Owned) || was.Number == 0
+	changed := !slices.Equal(next.Names, was.Names) || !slices.Equal(next.Owned, was.Owned) ||
+		next.Mark != was.Mark || was.Number == 0
 	if changed || e.leases.unsaved {
 		e.saveLeases()
 	}
