@@ -100,6 +100,78 @@ func TestUpgradeFromRelease(t *testing.T) {
 	}
 	t.Run("join", secondReleaseJoins)
 	t.Run("leases", upgradeWithLeases)
+	t.Run("alert", upgradeWithOpenAlert)
+}
+
+// An alert that the release opened stays open during the upgrade, and is resolved under the same key.
+func upgradeWithOpenAlert(t *testing.T) {
+	t.Parallel()
+	needReleases(t)
+	directors := []string{"d1", "d2", "d3"}
+	w := newWorld(t, "d1", "d2", "d3", "client")
+	for _, d := range directors {
+		w.install(d, filepath.Join(os.Getenv(binEnv), thirdRelease))
+	}
+	box := w.hook("client")
+	w.form(directors...)
+	broken := w.write("broken", "0\n")
+	w.ctl("d1", "push", "--watch", "0", w.write("k.conf", `cluster {
+    webhook json http://`+addresses["client"]+`:8080
+}
+track_file broken {
+    file `+broken+`
+}
+vrrp_instance VI_1 {
+    interface eth0
+    virtual_router_id 51
+    @d1 priority 150
+    @d2 priority 100
+    @d3 priority 50
+    virtual_ipaddress { `+vip.String()+` }
+    @d3 track_file {
+    @d3     broken weight 0
+    @d3 }
+}
+`))
+	w.owned(15*time.Second, "d1", vip, directors...)
+	told := func() (opened, resolved []string) {
+		for _, m := range box.all() {
+			for _, a := range m.Alerts {
+				switch {
+				case !strings.Contains(a.What, "cannot become owner"):
+				case a.Over:
+					resolved = append(resolved, a.Key)
+				default:
+					opened = append(opened, a.Key)
+				}
+			}
+		}
+		return opened, resolved
+	}
+	await := func(what string, resolutions int) {
+		w.eventually(90*time.Second, what, func() string {
+			if opened, resolved := told(); len(opened) == 0 || len(resolved) < resolutions {
+				return fmt.Sprint(box.all())
+			}
+			return ""
+		})
+	}
+	w.write("broken", "1\n")
+	await("the release reports the fault", 0)
+	for _, d := range directors {
+		w.install(d, os.Getenv(binEnv))
+		w.check(w.director(d).Upgrade(w.ctx))
+		w.ready(d, directors...)
+	}
+	time.Sleep(20 * time.Second) // longer than the delay of an alert
+	if opened, resolved := told(); len(opened) != 1 || len(resolved) != 0 {
+		t.Fatalf("during the upgrade, %q were opened and %q resolved", opened, resolved)
+	}
+	w.write("broken", "0\n")
+	await("the fault is resolved", 1)
+	if opened, resolved := told(); !slices.Equal(opened, resolved) {
+		t.Errorf("%q were opened, but %q resolved", opened, resolved)
+	}
 }
 
 // A leased VIP stays with its owner, although the release's vrrp worker leaves no record of its lease.

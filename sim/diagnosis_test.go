@@ -69,6 +69,7 @@ type schedule struct {
 	nodes    []string // by descending priority
 	settings string   // of the instance
 	cluster  string
+	slower   int // waits are this many times longer, for a long advert interval
 	faults   []*injected
 	script   strings.Builder
 	wrong    []string // false claims
@@ -89,7 +90,7 @@ func (c *schedule) do(format string, args ...any) {
 }
 
 func (c *schedule) wait(seconds int) {
-	for range seconds {
+	for range seconds * max(c.slower, 1) {
 		c.do("run 1s")
 		c.sample()
 	}
@@ -139,6 +140,12 @@ func (c *schedule) run(seed uint64, look func(repaired bool)) {
 	c.do("world nodes=(%s) seed=%d", strings.Join(c.nodes, ","), seed)
 	c.dice.Shuffle(len(c.nodes), func(i, j int) { c.nodes[i], c.nodes[j] = c.nodes[j], c.nodes[i] })
 	c.settings = pick("", "", " nopreempt\n") + " track_script {\n  chk" + pick("", " weight -150") + "\n }\n"
+	switch seed % 8 {
+	case 3:
+		c.settings, c.slower = c.settings+" advert_int 3\n", 2
+	case 5:
+		c.settings += " version 3\n advert_int 0.3\n"
+	}
 	if c.cluster = pick("", "dead_interval 0.3", "takeover quorum"); len(c.nodes) == 2 && c.cluster == "takeover quorum" {
 		c.cluster = "takeover vrrp"
 	}

@@ -71,14 +71,16 @@ func whyItStays(owner claim, cs []claim) string {
 
 // failingCheck returns a script, process or service whose failure costs the instance something. A file or an
 // interface with a weight often expresses only a preference.
-func (c claim) failingCheck() node.TrackerStatus {
-	for _, t := range c.by.Status.Trackers {
-		if slices.Contains(c.in.Failing, t.Name) && t.Health == "bad" && t.Kind != "file" && t.Kind != "bfd" {
+func failingCheck(st *api.NodeStatus, in node.InstanceStatus) node.TrackerStatus {
+	for _, t := range st.Trackers {
+		if slices.Contains(in.Failing, t.Name) && t.Health == "bad" && t.Kind != "file" && t.Kind != "bfd" {
 			return t
 		}
 	}
 	return node.TrackerStatus{}
 }
+
+func (c claim) failingCheck() node.TrackerStatus { return failingCheck(c.by.Status, c.in) }
 
 // blame gives p the cause and the remedy of a director's fault or lowered priority.
 func (s *Status) blame(p *Problem, c claim, cs []claim) {
@@ -120,6 +122,16 @@ func (s *Status) markUnfit(reports []Report) {
 				unfit[[2]string{k.Director}] = k.Code
 			case p.Kind == node.EventVRRPMute, k.Code == problem.Fault && p.Cause.Reasons != nil:
 				unfit[[2]string{k.Director, k.Subject}] = k.Code
+			}
+		}
+	}
+	for _, r := range reports {
+		if r.Status == nil {
+			continue
+		}
+		for _, in := range r.Status.Instances { // a weighted check leaves the instance in BACKUP
+			if k := [2]string{r.Member.Name, in.Name}; in.State == "BACKUP" && failingCheck(r.Status, in).Name != "" {
+				unfit[k] = cmp.Or(unfit[k], problem.Lowered)
 			}
 		}
 	}

@@ -63,3 +63,18 @@ inst d2 VI_1 MASTER prio=110 best=140 lowered=web_exit_1_(-30)`)
 		t.Errorf("got %+v", p)
 	}
 }
+
+// A backup whose weighted check fails stays in BACKUP, but could not serve.
+func TestBackupWithFailingCheck(t *testing.T) {
+	list := reports(t, `node d1
+node d2
+node d3
+inst d1 VI_1 MASTER prio=150
+inst d2 VI_1 BACKUP prio=110 best=140 lowered=web_exit_1_(-30) heard=10.0.0.1
+inst d3 VI_1 BACKUP prio=100 heard=10.0.0.1`)
+	list[1].Status.Trackers = []node.TrackerStatus{{Name: "web", Kind: "script", Health: "bad"}}
+	st := health.Merge("d1", list, apitest.Now)
+	if next := st.VIPs[0].Next; next[0].Node != "d3" || next[1].Unfit != problem.Lowered || st.Nodes[1].State == "ready" {
+		t.Errorf("next in line: %+v; d2 is %s", next, st.Nodes[1].State)
+	}
+}

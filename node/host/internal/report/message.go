@@ -20,10 +20,6 @@ func details(e node.Entry) (before, after []string) {
 		}
 		after = append(after, "setting VIPs.")
 	case node.EventVRRPBackup:
-		if f := e.Facts; e.Reason == "higher-priority" && f.Theirs > f.Ours {
-			before = append(before,
-				fmt.Sprintf("Master received advert from %v with higher priority %d, ours %d", f.Peer, f.Theirs, f.Ours))
-		}
 	case node.EventVRRPFault, node.EventVRRPStop:
 		if e.From == "MASTER" {
 			before = append(before, "sent 0 priority")
@@ -32,6 +28,13 @@ func details(e node.Entry) (before, after []string) {
 		return nil, nil
 	}
 	return before, after
+}
+
+// outranked returns the line that keepalived logs, also without -D, when a better advert ends MASTER.
+func outranked(e node.Entry) (line string, is bool) {
+	f := e.Facts
+	return fmt.Sprintf("(%s) Master received advert from %v with higher priority %d, ours %d", e.Instance, f.Peer,
+		f.Theirs, f.Ours), e.Event == node.EventVRRPBackup && e.Reason == "higher-priority" && f.Theirs > f.Ours
 }
 
 // message returns the log message of an entry. State changes use keepalived's wording, because

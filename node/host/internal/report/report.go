@@ -60,6 +60,9 @@ func (r *Reporter) Event(e node.Entry) {
 	if e.Cause != 0 {
 		attrs = append(attrs, slog.Uint64("cause", e.Cause))
 	}
+	if line, is := outranked(e); is {
+		r.log.Info(line)
+	}
 	before, after := details(e)
 	for _, line := range before {
 		r.log.Debug("(" + e.Instance + ") " + line)
