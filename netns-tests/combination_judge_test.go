@@ -267,7 +267,8 @@ func (j *siteJudge) judgeRequests(v siteVIP, p promise, moved bool, end time.Tim
 	failed := slices.ContainsFunc(requests, func(e lab.Exchange) bool {
 		return e.Err != nil && !errors.Is(e.Err, lab.ErrSYNLost) && !errors.Is(e.Err, lab.ErrBroken)
 	})
-	if p.outage == 0 && (failed || !moved || outage > changeOver+seen.Pause) || outage > p.outage+labSlack+seen.Pause {
+	sampled := outage.Round(j.interval) // two requests are never exactly one interval apart
+	if p.outage == 0 && (failed || !moved || sampled > changeOver+seen.Pause) || outage > p.outage+labSlack+seen.Pause {
 		j.violated("%s; the manual allows %v", text, p.outage)
 	} else if p.outage != siteSettles {
 		j.Logf("    %s, within %v", text, p.outage)

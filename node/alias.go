@@ -48,6 +48,7 @@ const (
 	CaseKilled              = event.CaseKilled
 	CaseReboot              = event.CaseReboot
 	CaseFirewall            = event.CaseFirewall
+	CaseUnrenewed           = event.CaseUnrenewed
 	CaseUnfenced            = event.CaseUnfenced
 	CaseForeign             = event.CaseForeign
 	CaseStop                = event.CaseStop

@@ -69,7 +69,8 @@ type schedule struct {
 	nodes    []string // by descending priority
 	settings string   // of the instance
 	cluster  string
-	slower   int // waits are this many times longer, for a long advert interval
+	grouped  bool // VI_1 is the second instance of a sync group
+	slower   int  // waits are this many times longer, for a long advert interval
 	faults   []*injected
 	script   strings.Builder
 	wrong    []string // false claims
@@ -102,8 +103,16 @@ func (c *schedule) push(lowered string) {
 	for k, name := range c.nodes {
 		fmt.Fprintf(&priorities, " @%s priority %d\n", name, map[bool]int{false: 200 - 30*k, true: 10}[name == lowered])
 	}
-	c.do("push\n%s\nvrrp_script chk {\n script /bin/true\n interval 1\n}\nvrrp_instance VI_1 {\n interface eth0\n"+
-		" virtual_router_id 51\n%s%s virtual_ipaddress {\n  10.0.0.100\n }\n}", c.cluster, &priorities, c.settings)
+	instance := func(n int) string {
+		return fmt.Sprintf("\nvrrp_instance VI_%d {\n interface eth0\n virtual_router_id %d\n%s%s virtual_ipaddress {\n"+
+			"  10.0.0.%d\n }\n}", n, 50+n, &priorities, c.settings, 101-n)
+	}
+	instances := instance(1)
+	if c.grouped {
+		instances = "\nvrrp_sync_group G {\n group {\n  VI_0\n  VI_1\n }\n sync_group_tracking_weight\n}" +
+			instance(0) + instances
+	}
+	c.do("push\n%s\nvrrp_script chk {\n script /bin/true\n interval 1\n}%s", c.cluster, instances)
 }
 
 func (c *schedule) apply(f *injected, verb, lowered string) {
@@ -141,6 +150,8 @@ func (c *schedule) run(seed uint64, look func(repaired bool)) {
 	c.dice.Shuffle(len(c.nodes), func(i, j int) { c.nodes[i], c.nodes[j] = c.nodes[j], c.nodes[i] })
 	c.settings = pick("", "", " nopreempt\n") + " track_script {\n  chk" + pick("", " weight -150") + "\n }\n"
 	switch seed % 8 {
+	case 1:
+		c.grouped = true
 	case 3:
 		c.settings, c.slower = c.settings+" advert_int 3\n", 2
 	case 5:
@@ -275,8 +286,20 @@ func (c *schedule) judge(repaired bool, total *score, vague map[string]int) {
 		}
 		// LAST MOVE is the answer of why.
 		if why.Annotate(st, ev); repaired && len(st.VIPs) > 0 {
-			if story, err := why.Explain(ev, "VI_1", 0); err != nil || story.Because != st.VIPs[0].Because {
+			story, err := why.Explain(ev, st.VIPs[0].Instance, 0)
+			if err != nil || story.Because != st.VIPs[0].Because {
 				c.isFalse("%s: status says %q, but why says %+v", d.Name, st.VIPs[0].Because, story)
+			}
+			for _, name := range map[bool][]string{true: {"G", "VI_1"}}[c.grouped && err == nil] {
+				other, err := why.Explain(ev, name, 0)
+				if err != nil {
+					c.t.Fatal(err)
+				}
+				// One instance's journal may allow a more exact cause.
+				if len(c.faults) == 1 && len(story.Cause.Reasons) > 0 && !slices.ContainsFunc(other.Cause.Reasons,
+					func(r problem.Reason) bool { return slices.Contains(story.Cause.Reasons, r) }) {
+					c.isFalse("%s: a sync group moved because %q, but %s because %q", d.Name, story.Because, name, other.Because)
+				}
 			}
 		}
 	}

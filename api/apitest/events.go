@@ -9,6 +9,7 @@ import (
 
 	"quorate/api"
 	"quorate/node"
+	"quorate/vrrp"
 )
 
 // Events reads the journals of all directors, one line of input per entry:
@@ -16,7 +17,8 @@ import (
 //	1.2 d1 VI_1 vrrp.master BACKUP>MASTER preempt 7 priority 100 > 90     second, director, instance, event, states, reason, cause, detail
 //
 // "-" stands for nothing, "~" for a blank, and first:EVENT is one with node.Entry.First. A state
-// may end with /0.3s, the time without an owner, and a cause with /TRIGGER. Director dN is at 10.0.0.N.
+// may end with /0.3s, the time without an owner, a reason with /CASE and a cause with /TRIGGER.
+// Director dN is at 10.0.0.N.
 func Events(input string) (*api.Events, error) {
 	var es []node.Entry
 	for line := range strings.Lines(input) {
@@ -42,6 +44,8 @@ func Events(input string) (*api.Events, error) {
 		e := node.Entry{Time: Now.Add(time.Duration(at * float64(time.Second))), Node: w[1], Instance: w[2],
 			Event: node.EventKind(event), First: first, From: from, To: to, Reason: w[5], Cause: cause,
 			Trigger: trigger, Detail: w[7]}
+		reason, which, _ := strings.Cut(e.Reason, "/")
+		e.Reason, e.Facts.Case = reason, vrrp.Case(which)
 		e.Gap, _ = time.ParseDuration(gap)
 		es = append(es, e)
 	}

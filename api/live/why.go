@@ -12,6 +12,7 @@ import (
 	"quorate/api/health"
 	"quorate/api/why"
 	"quorate/config"
+	"quorate/internal/problem"
 	"quorate/node"
 )
 
@@ -54,12 +55,37 @@ func Why(ctx context.Context, c *api.Client, name string, since time.Time, befor
 			return why.ExplainRoute(s, es, l), es, nil
 		}
 	}
+	switch p := unowned(ctx, c, name, es); {
+	case p == nil:
+	case err != nil:
+		return nil, es, api.Errorf(api.CodeNotFound, "no takeover yet. %s", p.Text).WithHint("%s", p.Todo)
+	default:
+		s.Now = p.Text
+	}
 	if a, bad := netip.ParseAddr(name); bad == nil && err != nil {
 		if text, todo := takenAway(ctx, c, a); text != "" {
 			err = api.Errorf(api.CodeNotFound, "%s", text).WithHint("%s", todo)
 		}
 	}
 	return s, es, err
+}
+
+// unowned returns the problem that an instance, or any if name is empty, has no owner. Only a director that
+// is silent can have lost a VIP without logging it.
+func unowned(ctx context.Context, c *api.Client, name string, es *api.Events) *health.Problem {
+	if len(es.Silent) == 0 {
+		return nil
+	}
+	st, err := health.Of(ctx, c)
+	if err != nil {
+		return nil
+	}
+	for _, p := range st.Problems {
+		if p.Code == problem.NoOwner && (name == "" || p.Subject == name) {
+			return &p
+		}
+	}
+	return nil
 }
 
 // mostPushes is how many generations are searched for an address.

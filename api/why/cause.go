@@ -55,8 +55,9 @@ func (p *past) conclude(s *Story, t node.Entry, left *node.Entry, old string, un
 	case left == nil && old == t.Node && p.livedOn(old, t):
 		s.Cause = problem.Because(t.Node, problem.OtherDaemon)
 		s.Because = t.Node + ": clusterd took over from another VRRP daemon on that host, such as keepalived"
-	case t.To == "MASTER" && t.Reason != "preempt" && left != nil && outranked(*left) && !left.Time.After(t.Time): // as with leases
-		if to := p.sender(*left); to != t.Node && to != "" {
+	case t.To == "MASTER" && t.Reason != "preempt" && left != nil && outranked(*beginning(p.Entries, *left)) &&
+		!left.Time.After(t.Time): // as with leases
+		if to := p.sender(*beginning(p.Entries, *left)); to != t.Node && to != "" {
 			s.Because = fmt.Sprintf("%s yielded to %s, which did not take over", old, to)
 		} else {
 			s.Cause = problem.Because(t.Node, problem.Priority)

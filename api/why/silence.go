@@ -6,13 +6,14 @@ import (
 	"slices"
 	"time"
 
+	"quorate/cluster/holder"
 	"quorate/internal/problem"
 	"quorate/node"
 	"quorate/vrrp"
 )
 
-// An upgrade is logged when the new vrrp worker starts. It can cause a move that is this much earlier, or as
-// much later as a lease lasts.
+// An upgrade is logged when the new vrrp worker starts. It can cause a move that is this much earlier or later,
+// plus the length of an extended lease.
 const (
 	upgradeTakes   = 20 * time.Second
 	upgradeLingers = 7 * time.Second
@@ -20,13 +21,16 @@ const (
 
 // upgradeAt returns the upgrade in place that cost old the VIP at the move t, or nil.
 func (p *past) upgradeAt(t node.Entry, left *node.Entry, old string) (found *node.Entry) {
-	expired := left != nil && left.Reason == "no-lease"
+	expired, lingers := left != nil && left.Facts.Case == node.CaseUnrenewed, upgradeLingers
+	if expired {
+		lingers += holder.UpgradeTTL
+	}
 	if !expired && (t.Reason != "master-down" || left != nil && !outranked(*left)) {
 		return nil
 	}
 	for k, e := range p.Entries {
 		switch {
-		case e.Node != old || e.Time.After(t.Time.Add(upgradeTakes)) || t.Time.Sub(e.Time) > upgradeLingers:
+		case e.Node != old || e.Time.After(t.Time.Add(upgradeTakes)) || t.Time.Sub(e.Time) > lingers:
 		case e.Event == node.EventHostUpgraded:
 			found = &p.Entries[k]
 		case !expired && e.Instance == t.Instance && isAdoption(e) && e.Time.Before(t.Time):

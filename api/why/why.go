@@ -34,8 +34,10 @@ type Story struct {
 	Cause health.Cause `json:"cause,omitzero"`
 	// what it did not come of, by the journals of both owners
 	RuledOut []string `json:"ruled_out,omitempty"`
-	Unseen   []string `json:"unseen,omitempty"` // what could not be looked at
-	Silent   int      `json:"silent,omitempty"` // so many directors have not answered
+	// Now says that the VIP has no owner at present, which no journal may have recorded yet.
+	Now    string   `json:"now,omitempty"`
+	Unseen []string `json:"unseen,omitempty"` // what could not be looked at
+	Silent int      `json:"silent,omitempty"` // so many directors have not answered
 	// Undone is the move before, if this one has only brought the address back.
 	Undone *Story       `json:"undone,omitempty"`
 	Before []node.Entry `json:"before"` // what else was news shortly before
@@ -203,6 +205,9 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 				flapSpan.Minutes())
 		}
 	}
+	if m := memberStory(ev, t, whole); m != nil {
+		s.Root, s.Cause, s.Because = m.Root, m.Cause, m.Because
+	}
 	for _, e := range es {
 		switch {
 		case e == t, sameCause(e, t):
@@ -215,6 +220,22 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 		s.exclude(ev, start)
 	}
 	return s, nil
+}
+
+// memberStory explains the transition t of a sync group by that of its first instance, because priorities and
+// overrides are logged for instances only. It returns nil for any other transition.
+func memberStory(ev *api.Events, t node.Entry, whole *api.Events) *Story {
+	if t.Event != node.EventVRRPGroup {
+		return nil
+	}
+	first := find(ev.Entries, func(e node.Entry) bool { return isState(e) && e.Event != t.Event && sameCause(e, t) })
+	if first == nil {
+		return nil
+	}
+	if s, err := explain(ev, first.Instance, 0, whole); err == nil && sameCause(s.Transition, t) {
+		return s
+	}
+	return nil
 }
 
 // undoneSpan is how long ago the move may be that another one has undone.

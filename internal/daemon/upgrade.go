@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorate/node/host"
+	"quorate/node/host/clock"
 	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
@@ -102,7 +103,26 @@ func (s *settings) replaceRunning(ctx context.Context) (failure error) {
 		now, err := os.Stat(path)
 		if err == nil && !now.ModTime().Equal(before.ModTime()) {
 			fmt.Printf("process %d runs the new binary %s\n", pid, old)
+			s.awaitLease()
 			return nil
+		}
+	}
+}
+
+// awaitLease waits until the new workers have renewed the VIP leases. Until then the owner has an extended
+// lease, which makes a failover take longer.
+func (s *settings) awaitLease() {
+	for until := host.LeasedUntil(s.runDir); until != 0; time.Sleep(50 * time.Millisecond) {
+		now := host.LeasedUntil(s.runDir)
+		switch {
+		case now > until:
+			return
+		case clock.Instant() >= until:
+			fmt.Fprintln(os.Stderr, "clusterd: warning: the VIP lease was not renewed after the upgrade, so "+
+				"this director no longer owns its VIPs; run clusterctl why")
+			return
+		case now != 0:
+			until = now // it was shortened
 		}
 	}
 }

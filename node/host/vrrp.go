@@ -4,11 +4,13 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"time"
 
 	"quorate/config"
 	"quorate/internal/procs"
 	"quorate/ipvs"
 	"quorate/node/host/generations"
+	"quorate/node/host/internal/checkpoint"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/reach"
 	"quorate/node/host/internal/standin"
@@ -73,3 +75,6 @@ func RunRelease(runDir string, log *slog.Logger) error { return standin.Release(
 // ForgetReached discards the published track_service results. Call it when no checker worker runs,
 // or the vrrp worker would use stale results forever.
 func ForgetReached(runDir string) error { return os.RemoveAll(reach.Board(runDir).Dir) }
+
+// LeasedUntil returns the instant at which the VIP leases of a run directory's vrrp worker end, or 0.
+func LeasedUntil(runDir string) time.Duration { return checkpoint.LeasedUntil(runDir) }

@@ -1,10 +1,12 @@
 package elector
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
 	"quorate/node/internal/policy"
@@ -51,6 +53,9 @@ func (i *instance) updateSettings(e *Elector) {
 		DeadInterval: timing.DeadInterval, Auto: timing.Auto,
 		ForeignPeer: slices.ContainsFunc(i.cfg.UnicastPeers,
 			func(p config.Peer) bool { return p.Addr != i.source && e.peers.Members.Name(p.Addr) == "" })}
+	if router := admission.RouterConfig(i.cfg, i.global); !router.NoPreempt {
+		s.PreemptBelow = cmp.Or(router.PreemptBelow, vrrp.PriorityOwner)
+	}
 	s.Leased = s.Leased && s.Priority != vrrp.PriorityOwner
 	for _, m := range e.peers.Members {
 		if slices.Contains(m.Keeps, s.Name) {

@@ -23,6 +23,9 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	if t.Reason == vrrp.ReasonOrder {
 		i.own.facts = withOverride(i.own.facts, i.decide(e, nil).Override)
 	}
+	if t.Reason == vrrp.ReasonNoLease && e.leases.Mark == 0 {
+		i.own.facts.Case = event.CaseUnrenewed
+	}
 	i.last.cause, i.last.trigger = t.Cause, e.causes.Trigger()
 	i.count(t.To.String())
 	if t.From == vrrp.Master {

@@ -20,15 +20,16 @@ type Facts struct {
 
 // Cases of entries and conditions, besides those of package vrrp.
 const (
-	CaseChecker  vrrp.Case = "checker"      // config.applied by the checker worker
-	CaseKilled   vrrp.Case = "killed"       // host.unclean-stop while the host kept running
-	CaseReboot   vrrp.Case = "reboot"       // host.unclean-stop with a new boot
-	CaseFirewall vrrp.Case = "firewall"     // vrrp.mute because this host's firewall refuses the adverts
-	CaseUnfenced vrrp.Case = "unfenced"     // vrrp.no-lease because the kernel cannot enforce leases
-	CaseForeign  vrrp.Case = "foreign"      // vrrp.conflict with a router that is not a member
-	CaseStop     vrrp.Case = "stop"         // vrrp.other-daemon that can be stopped normally
-	CaseKill     vrrp.Case = "kill"         // vrrp.other-daemon whose stop scripts must not run
-	CaseKeep     vrrp.Case = "keep-running" // vrrp.other-daemon that is still needed
+	CaseChecker   vrrp.Case = "checker"      // config.applied by the checker worker
+	CaseKilled    vrrp.Case = "killed"       // host.unclean-stop while the host kept running
+	CaseReboot    vrrp.Case = "reboot"       // host.unclean-stop with a new boot
+	CaseFirewall  vrrp.Case = "firewall"     // vrrp.mute because this host's firewall refuses the adverts
+	CaseUnfenced  vrrp.Case = "unfenced"     // vrrp.no-lease because the kernel cannot enforce leases
+	CaseUnrenewed vrrp.Case = "unrenewed"    // the lease that a restarted worker inherited was never renewed
+	CaseForeign   vrrp.Case = "foreign"      // vrrp.conflict with a router that is not a member
+	CaseStop      vrrp.Case = "stop"         // vrrp.other-daemon that can be stopped normally
+	CaseKill      vrrp.Case = "kill"         // vrrp.other-daemon whose stop scripts must not run
+	CaseKeep      vrrp.Case = "keep-running" // vrrp.other-daemon that is still needed
 )
 
 // WithCase returns facts that consist of a case.

@@ -92,7 +92,9 @@ func (p *Instance) missed(c *confirmation) (time.Duration, bool) {
 func (p *Instance) confirmReply(now time.Duration, c *confirmation, r event.PeerReply) {
 	others := p.view.Members.except(c.addr)
 	if r.From == c.name {
-		c.owns, c.resigns, c.age = r.Owns, r.Resigns, max(r.Age, 0)
+		if c.owns, c.resigns, c.age = r.Owns, r.Resigns, max(r.Age, 0); c.owns {
+			c.priority = r.Priority
+		}
 		p.acceptMasterReply(now, c)
 	} else if !slices.ContainsFunc(c.replies, func(o event.PeerReply) bool { return o.From == r.From }) &&
 		slices.ContainsFunc(others, func(n event.Neighbour) bool { return n.Name == r.From }) {
@@ -127,7 +129,7 @@ func (p *Instance) tally(now time.Duration, c *confirmation) {
 		return
 	}
 	slices.Sort(hear)
-	p.report(MasterAlive{c.addr, age, resigns,
+	p.report(MasterAlive{c.addr, age, resigns, c.priority,
 		"the owner's adverts reach " + strings.Join(hear, " and ") + " but not this host"})
 }
 
@@ -137,7 +139,7 @@ func (p *Instance) tally(now time.Duration, c *confirmation) {
 func (p *Instance) acceptMasterReply(now time.Duration, c *confirmation) {
 	if _, ok := p.missed(c); ok && c.owns && c.pinged &&
 		(c.tallied || c == &p.successor || len(p.view.Members.except(c.addr)) == 0) {
-		p.report(MasterAlive{c.addr, now - c.asked + c.age, c.resigns, c.evidence()})
+		p.report(MasterAlive{c.addr, now - c.asked + c.age, c.resigns, c.priority, c.evidence()})
 	}
 }
 

@@ -16,7 +16,8 @@ type Finding interface{ finding() }
 type MasterAlive struct {
 	Master   netip.Addr
 	Age      time.Duration
-	Resigns  bool // it is drained, and so is every member that the finding rests on
+	Resigns  bool  // it is drained, and so is every member that the finding rests on
+	Priority uint8 // by its own account; 0 if it has not replied
 	Evidence string
 }
 

@@ -31,6 +31,7 @@ type Settings struct {
 	Name          string
 	Group         []string // the members of its sync group
 	Priority      uint8    // as configured
+	PreemptBelow  uint8    // it preempts only masters with a lower priority; 0 with nopreempt
 	Members       int      // the other directors
 	AskPeers      bool     // false with "takeover vrrp"
 	Leased        bool     // "takeover quorum" applies

@@ -163,12 +163,12 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		}
 	case peers.MasterAlive:
 		// A drained master waits for a successor, but its priority 0 does not arrive either.
-		if !f.Resigns || drained {
+		if (!f.Resigns || drained) && !in.preempts(f.Priority) {
 			return vrrp.ExtendTimer{Master: f.Master, Age: f.Age, Evidence: f.Evidence}
 		}
 	case peers.AdvertDropped:
 		if in.Settings.AskPeers && in.Router.State == vrrp.Backup && f.Priority != vrrp.PriorityStop &&
-			(in.Router.HasMaster || f.Priority >= in.Router.Priority) {
+			(in.Router.HasMaster || f.Priority >= in.Router.Priority) && !in.preempts(f.Priority) {
 			return vrrp.ExtendTimer{Master: f.Sender, Evidence: f.Evidence}
 		}
 	case peers.BetterMaster:
@@ -190,6 +190,12 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		return vrrp.Reannounce{Router: f.Peer, Evidence: f.Evidence}
 	}
 	return nil
+}
+
+// preempts reports whether this director would replace a master of that priority if its adverts arrived.
+// Evidence that such a master is alive is no reason to wait: its checks may be failing.
+func (in *Input) preempts(master uint8) bool {
+	return master > 0 && master < min(in.Router.Priority, in.Settings.PreemptBelow) && in.noPreempt() == ""
 }
 
 // boost returns the priority for an automatic fast takeover, or 0 for the instance's own. The silent

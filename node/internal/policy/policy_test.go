@@ -149,6 +149,9 @@ func TestPrecedence(t *testing.T) {
 
 		// 6. When does its timer end?
 		{"master alive", []fact{found(peers.MasterAlive{Master: peer, Age: time.Second})}, "extend: 1s"},
+		{"preemption over master alive", []fact{found(peers.MasterAlive{Master: peer, Priority: 90}),
+			func(in *Input) { in.Settings.PreemptBelow = 255 }}, ""},
+		{"nopreempt", []fact{found(peers.MasterAlive{Master: peer, Age: time.Second, Priority: 90})}, "extend: 1s"},
 		{"drain over master alive", []fact{found(peers.MasterAlive{Master: peer, Resigns: true})}, ""},
 		{"both drained", []fact{found(peers.MasterAlive{Master: peer, Resigns: true}), given(drain)},
 			drained + "; extend: 0s"},

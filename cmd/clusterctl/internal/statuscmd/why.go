@@ -83,6 +83,9 @@ func showAll(w io.Writer, s *why.Story, rows int) {
 func showTransition(w io.Writer, s *why.Story, rows int) {
 	t := s.Transition
 	at := t.Time.UTC().Format("2006-01-02 15:04:05.000 UTC")
+	if s.Now != "" {
+		console.Say(w, "%s\nThe last recorded change:\n", console.Clean(s.Now))
+	}
 	switch {
 	case t.Event.Subject() != "vrrp":
 		what := map[node.EventKind]string{node.EventQuorumLost: "lost service quorum",

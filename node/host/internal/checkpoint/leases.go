@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
+	"path/filepath"
 	"strings"
+	"time"
 
 	"quorate/cluster/holder"
 	"quorate/node/host/supervisor"
@@ -53,3 +55,14 @@ func (c *VIPs) SaveLeases(h holder.Holding) error {
 	}
 	return err
 }
+
+// LeasedUntil returns the end of the leases that the vrrp worker of a run directory has saved, or 0.
+func LeasedUntil(dir string) time.Duration {
+	f := leaseFile{path: leasePath(dir)}
+	if h := f.read(); len(h.Names) > 0 {
+		return h.Until
+	}
+	return 0
+}
+
+func leasePath(dir string) string { return filepath.Join(dir, "vrrp-leases") }

@@ -55,7 +55,7 @@ func Open(dir string) (*VIPs, error) {
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint of held VIPs: %w", err)
 	}
-	return &VIPs{dir: dir, alive: f, fd: int(f.Fd()), leases: leaseFile{path: filepath.Join(dir, "vrrp-leases")}}, nil
+	return &VIPs{dir: dir, alive: f, fd: int(f.Fd()), leases: leaseFile{path: leasePath(dir)}}, nil
 }
 
 // Load opens and reads the checkpoint of a dead worker.
