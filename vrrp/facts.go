@@ -30,6 +30,7 @@ type Case string
 const (
 	CaseNoPing    Case = "no-ping"   // a takeover because the MASTER's host stopped answering pings
 	CaseUnheard   Case = "unheard"   // a step down for a MASTER that confirms its state but is not heard
+	CaseWaiting   Case = "waiting"   // the owner yielded to a router that waits for its lease
 	CaseDiscarded Case = "discarded" // a BACKUP ignored a lower priority
 	CaseAnswered  Case = "answered"  // a MASTER answered priority 0
 	CasePassword  Case = "password"  // the password is wrong

@@ -7,6 +7,7 @@ import (
 
 	"quorate/api"
 	"quorate/node"
+	"quorate/vrrp"
 )
 
 // past is what the journals say of one instance.
@@ -41,6 +42,14 @@ func heardOwner(e node.Entry) string {
 	return ""
 }
 
+// leaseWentElsewhere reports whether an owner yielded to a director that asked for its lease, and another
+// director got that lease.
+func (p *past) leaseWentElsewhere(yield node.Entry) bool {
+	next := find(p.states, func(e node.Entry) bool { return e.To == "MASTER" && e.Time.After(yield.Time) })
+	return next != nil && next.Node != p.sender(yield) && next.Time.Sub(yield.Time) < time.Second &&
+		beginning(p.Entries, yield).Facts.Case == vrrp.CaseWaiting
+}
+
 // reigns lists who had the addresses, in the order of time.
 func (p *past) reigns() (list []reign) {
 	for _, e := range p.states {
@@ -48,7 +57,7 @@ func (p *past) reigns() (list []reign) {
 			list = append(list, reign{who: e.Node, at: e.Time})
 		}
 		heard := heardOwner(e)
-		if !GaveWay(e) || heard == "" {
+		if !GaveWay(e) || heard == "" || p.leaseWentElsewhere(e) {
 			continue
 		}
 		who := p.Addresses[heard]

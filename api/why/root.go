@@ -14,6 +14,9 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 	if t.Reason == "order" || t.Reason == "cut-off" {
 		return &t
 	}
+	if left != nil && left.Reason == "sync-group" && beginning(es, *left).Reason == "no-lease" {
+		left = beginning(es, *left)
+	}
 	if upgrade := p.upgradeAt(t, left, old); upgrade != nil {
 		return upgrade
 	}

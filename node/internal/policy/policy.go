@@ -176,7 +176,7 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 	case peers.LeaseRequested:
 		// At equal priority the holder stays, and the other director follows its next advert.
 		if in.Settings.Leased && f.Priority > in.Router.Priority {
-			return vrrp.YieldTo{Master: f.Source, Priority: f.Priority, Waiting: true,
+			return vrrp.YieldTo{Master: f.Source, Priority: f.Priority, Waiting: true, Case: vrrp.CaseWaiting,
 				Evidence: f.Member + " wants to preempt, and has asked for the VIP's lease"}
 		}
 	case peers.SendFailed:
