@@ -8,6 +8,7 @@ import (
 
 	"quorate/cluster/holder"
 	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
 	"quorate/node/internal/policy"
 	"quorate/vrrp"
 )
@@ -31,7 +32,9 @@ type lease struct {
 	waits   time.Duration // since when it would be master if it had the lease; 0 if it would not
 	since   uint64        // the number of the first Want that named it; 0 if a previous worker sent that
 	grace   time.Duration // see policy.Lease
-	askNext time.Duration // no further RequestLease before this instant
+	asked   string        // the holder to which the last RequestLease went
+	askNext time.Duration // no further request to that holder before this instant
+	defers  time.Duration // until then it leaves the lease to a better director that has asked for it
 }
 
 // leaseGrace is how long a master may take to get its lease when it begins to need one.
@@ -123,6 +126,9 @@ func (e *Elector) applyLeases() {
 		e.endLeaseWait()
 	}
 	for _, i := range e.instances {
+		if e.now < i.own.lease.defers {
+			l.next = min(l.next, i.own.lease.defers)
+		}
 		d := i.decide(e, nil)
 		if i.constrain(e, d); i.m.State() == vrrp.Master {
 			l.next = min(l.next, d.HoldUntil)
@@ -143,7 +149,7 @@ func (e *Elector) wantLeases() {
 		next.Number = uint64(max(e.now, 1))
 	}
 	for _, i := range e.instances {
-		waits, l := i.m.Wants() && i.mayAskForLease(e), &i.own.lease
+		waits, l := i.m.Wants() && e.now >= i.own.lease.defers && i.mayAskForLease(e), &i.own.lease
 		// One that has not started may still do so as master.
 		adopts := !i.started && !e.stopped && (i.start.inherited || e.now < i.start.inheritUntil)
 		if !i.leased() || !waits && !adopts && i.m.State() != vrrp.Master {
@@ -163,8 +169,9 @@ func (e *Elector) wantLeases() {
 		} else if l.waits == 0 {
 			l.waits = e.now
 		}
-		if by := i.leasedBy(e); waits && by != "" && e.now >= l.askNext && !e.leases.Unsettled {
-			l.askNext = e.now + i.cfg.AdvertInt.V
+		if by := i.leasedBy(e); waits && by != "" && (by != l.asked || e.now >= l.askNext) &&
+			!e.leases.Unsettled {
+			l.asked, l.askNext = by, e.now+i.cfg.AdvertInt.V
 			i.peers.RequestLease(e.now, by)
 		}
 	}
@@ -177,6 +184,18 @@ func (e *Elector) wantLeases() {
 		e.leases.want = next
 		e.emit(event.WantLeases{Want: next})
 	}
+}
+
+// leaseDeferral is how long a backup leaves a lease to a better director.
+const leaseDeferral = time.Second
+
+// leaseRequested handles another director's request. A backup that won the race for the lease, but is not
+// master yet, gives it up rather than take over for a moment.
+func (i *instance) leaseRequested(e *Elector, f peers.LeaseRequested) {
+	if i.m.Wants() && f.Priority > i.m.Priority() {
+		i.own.lease.defers = e.now + leaseDeferral
+	}
+	i.react(e, f)
 }
 
 // mayAskForLease makes a sync group take its leases in order: the others follow the first member's. Otherwise

@@ -38,7 +38,7 @@ func (e *Elector) peerClaims(q event.Claims) {
 		}
 	case peers.RequestLease:
 		if name := e.peers.Members.Name(q.Owner); name != "" {
-			i.react(e, peers.LeaseRequested{Member: name, Source: q.Owner, Priority: q.Priority})
+			i.leaseRequested(e, peers.LeaseRequested{Member: name, Source: q.Owner, Priority: q.Priority})
 		}
 	default:
 		i.peers.Verify(e.now, q.Owner, q.Priority)
