@@ -26,9 +26,12 @@ const (
 	PrepareTime = 2 * time.Second
 
 	renewals = 4 // within TTL
-	silence  = 3 * time.Second
-	skew     = 500 * time.Microsecond // for each step of priority
-	retry    = 200 * time.Millisecond
+	// ownerRenewals leaves an owner's cluster worker almost 4 s to restart after a crash.
+	ownerRenewals = 8
+
+	silence = 3 * time.Second
+	skew    = 500 * time.Microsecond // for each step of priority
+	retry   = 200 * time.Millisecond
 )
 
 // Owner is the value of a key.
@@ -267,7 +270,9 @@ func (h *Holder) answered(ev Answered) {
 	switch ev.ID {
 	case h.renew.id:
 		asked := h.renew.at
-		h.renew = question{next: asked + TTL/renewals}
+		if h.renew = (question{next: asked + TTL/renewals}); h.holdsAny() {
+			h.renew.next = asked + TTL/ownerRenewals
+		}
 		switch {
 		case errors.Is(ev.Err, cluster.ErrLeaseNotFound):
 			h.lease, h.until, h.renew.next = 0, 0, h.now
