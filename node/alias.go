@@ -373,6 +373,7 @@ type (
 	Can            = event.Can
 	ArmFence       = event.ArmFence
 	Heartbeat      = event.Heartbeat
+	Suspended      = event.Suspended
 	Unfenced       = event.Unfenced
 	WantLeases     = event.WantLeases
 	Leases         = event.Leases

@@ -43,6 +43,7 @@ var reasonNames = []string{
 	ReasonOrder:          "order",
 	ReasonNoLease:        "no-lease",
 	ReasonCutOff:         "cut-off",
+	ReasonServiceStopped: "service-stopped",
 }
 
 // String returns a stable word, the same in logs, API, metrics and golden files.

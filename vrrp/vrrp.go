@@ -98,6 +98,8 @@ const (
 	ReasonOrder   // an operator wanted it, see Leave and Take
 	ReasonNoLease // it may no longer hold the addresses, see SetLease
 	ReasonCutOff  // the owner gets nothing of what is sent to it, see Take
+	// ReasonServiceStopped is a fault of a router whose host has stopped the service that it stands for.
+	ReasonServiceStopped
 )
 
 // AuthType is the v2 authentication type octet. AuthNone is the zero value on the wire too.

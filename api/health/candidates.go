@@ -89,6 +89,10 @@ func (s *Status) blame(p *Problem, c claim, cs []claim) {
 	switch {
 	case c.in.Reason == "no-priority" || c.in.Reason == "not-a-peer":
 		p.Todo = "clusterctl edit"
+	case c.in.Reason == "service-stopped":
+		p.Cause = problem.Because(c.node, problem.Stopped)
+		p.fix(c.node, "systemctl", "start", "keepalived")
+		p.Todo = "an operator or a script stopped it. When " + c.node + " can serve again, run there: systemctl start keepalived"
 	case c.in.Down != "":
 		p.Cause = Cause{Director: c.node, Subject: c.in.Down, Reasons: []problem.Reason{problem.LinkDown}}
 		p.fix(c.node, "ip", "link", "set", c.in.Down, "up")

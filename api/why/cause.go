@@ -91,7 +91,8 @@ var reasons = map[string]problem.Reason{
 	"no-address": problem.LinkDown, "link.up": problem.LinkUp,
 	"vrrp.lapse": problem.Stalled, "stall": problem.Stalled, "vrrp.mute": problem.SendFailed, "mute": problem.SendFailed,
 	"vrrp.filtered": problem.Firewall, "no-lease": problem.LeaseLost, "host.upgraded": problem.Upgrade,
-	"startup": problem.Started, "preempt": problem.Priority, "vrrp.priority": problem.Priority,
+	"service-stopped": problem.Stopped,
+	"startup":         problem.Started, "preempt": problem.Priority, "vrrp.priority": problem.Priority,
 }
 
 // crashLoop is the number of deaths in a row from which a worker counts as crashing repeatedly.
@@ -165,8 +166,11 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 func (p *past) recoveries(e node.Entry) []problem.Reason {
 	for _, o := range slices.Backward(p.Entries) {
 		if o.Node == e.Node && o.Instance == e.Instance && o.To == "FAULT" && o.Time.Before(e.Time) {
-			if reasons[o.Reason] == problem.LinkDown {
+			switch reasons[o.Reason] {
+			case problem.LinkDown:
 				return []problem.Reason{problem.LinkUp}
+			case problem.Stopped:
+				return []problem.Reason{problem.Started}
 			}
 			break
 		}

@@ -54,6 +54,7 @@ func (s *settings) awaitMembership(ctx context.Context, log *slog.Logger) (bool,
 		"\nSTATUS=waiting for clusterctl init or join"); err != nil {
 		log.Warn("cannot notify systemd", "error", err)
 	}
+	s.started()
 	look := time.NewTicker(500 * time.Millisecond)
 	defer look.Stop()
 	for {

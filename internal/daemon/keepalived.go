@@ -24,6 +24,11 @@ type likeKeepalived struct {
 	checkerPID  string
 	signum      string
 	genhash     bool
+	version     bool
+	takeOver    bool
+	snmp        bool   // -x
+	snmpSocket  string // -A
+	umask       int    // -u; negative if not given
 }
 
 // withoutEffect are flags that are taken so that a command line goes on to work. Who loses
@@ -36,13 +41,33 @@ var withoutEffect = []struct{ long, short, value, why string }{
 	{"no_bfd", "B", "", ""},
 	{"bfd_pid", "b", "FILE", ""},
 	{"all", "", "", ""},
-	{"snmp", "x", "", "set enable_snmp_vrrp, enable_snmp_checker and enable_traps in global_defs"},
-	{"snmp-agent-socket", "A", "FILE", "set snmp_socket in global_defs"},
-	{"umask", "u", "MASK", "set umask in global_defs"},
 	{"all-config", "e", "", "in the configuration file, add include_check above the include lines"},
 }
 
+// forKeywords are flags that work only under the name keepalived, each with the remedy for clusterd.
+var forKeywords = [][2]string{
+	{"snmp", "set enable_snmp_vrrp, enable_snmp_checker and enable_traps in global_defs"},
+	{"snmp-agent-socket", "set snmp_socket in global_defs"},
+	{"umask", "set umask in global_defs"},
+}
+
 func (k *likeKeepalived) add(f *pflag.FlagSet) {
+	f.BoolVarP(&k.snmp, "snmp", "x", false, "")
+	f.StringVarP(&k.snmpSocket, "snmp-agent-socket", "A", "", "")
+	k.umask = -1
+	f.FuncP("umask", "u", "", func(mask string) error {
+		n, err := strconv.ParseUint(mask, 0, 9)
+		if err == nil {
+			k.umask = int(n)
+		} else if startedAsKeepalived() {
+			return errors.New("expected a number such as 0022")
+		}
+		return nil
+	})
+	f.BoolVar(&k.takeOver, "take-over", false, "") // clusterctl take-over ends the keepalived of the PID file
+	for _, name := range []string{"snmp", "snmp-agent-socket", "umask", "take-over"} {
+		_ = f.MarkHidden(name)
+	}
 	f.BoolVarP(&k.keepVRRP, "dont-release-vrrp", "V", false,
 		"on exit, keep VIPs, routes and rules, and send no priority 0 advert")
 	f.BoolVarP(&k.keepIPVS, "dont-release-ipvs", "I", false, "on exit, keep the IPVS services in the kernel")
@@ -73,6 +98,9 @@ var signalsByName = map[string]syscall.Signal{"STOP": syscall.SIGTERM, "RELOAD":
 // other does what is asked for instead of running; done says that there was something.
 func (k *likeKeepalived) other() (done bool, err error) {
 	switch n, known := signalsByName[k.signum]; {
+	case k.version:
+		printKeepalivedVersion(os.Stderr)
+		return true, nil
 	case k.genhash:
 		return true, &exitError{exitFatal,
 			errors.New("-T is not supported; to print the digest of a page, run clusterctl genhash with " +
@@ -90,6 +118,11 @@ func (k *likeKeepalived) other() (done bool, err error) {
 
 // warn tells of flags whose user would miss something.
 func (k *likeKeepalived) warn(f *pflag.FlagSet, log *slog.Logger) {
+	for _, w := range forKeywords {
+		if f.Changed(w[0]) && !startedAsKeepalived() {
+			log.Warn("--"+w[0]+" has no effect", "next", w[1])
+		}
+	}
 	for _, w := range withoutEffect {
 		if w.why != "" && f.Changed(w.long) {
 			log.Warn("--"+w.long+" has no effect", "next", w.why)
@@ -104,7 +137,7 @@ func (k *likeKeepalived) notePID(worker string, log *slog.Logger) func() {
 	if path == "" {
 		return func() {}
 	}
-	if err := os.WriteFile(path, fmt.Appendln(nil, os.Getpid()), 0o644); err != nil {
+	if err := writeNumber(path, os.Getpid()); err != nil {
 		log.Warn("cannot write the PID file of this worker", "error", err)
 	}
 	return func() { _ = os.Remove(path) }

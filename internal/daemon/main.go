@@ -23,6 +23,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/buildinfo"
+	"quorate/internal/dropin"
 	"quorate/internal/manpage"
 	"quorate/internal/sibling"
 	"quorate/node/host"
@@ -66,8 +67,15 @@ type settings struct {
 	facility  string // of syslog; empty: standard error
 	logFormat string
 	logFile   string
+	console   bool // -l
 	cluster   Cluster
+	started   func() // see startedPipe
 	likeKeepalived
+
+	// Under the name keepalived:
+	note         dropin.Note
+	ownsRunDir   bool   // no other daemon will use it, so it is deleted after a clean stop
+	memberRunDir string // of this host's cluster member
 }
 
 // Cluster is the cluster worker. It runs until ctx ends.
@@ -122,6 +130,10 @@ By default it runs as a cluster member and gets its configuration from
 		SilenceErrors: true,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return run(cmd, &s) },
 	}
+	if startedAsKeepalived() {
+		cmd.Version = ""
+		cmd.Flags().BoolVarP(&s.version, "version", "v", false, "print the version")
+	}
 	cmd.SetUsageFunc(manpage.Usage)
 	f := cmd.Flags()
 	f.StringVarP(&s.file, "use-file", "f", "", "run standalone with the configuration in `FILE`")
@@ -137,7 +149,7 @@ By default it runs as a cluster member and gets its configuration from
 	f.BoolVarP(&s.dump, "dump-conf", "d", false, "log the running configuration with all values")
 	f.StringVarP(&s.facility, "log-facility", "S", "",
 		"log to syslog with this `facility`: 0 to 7 (local0 to local7), user or daemon")
-	f.BoolP("log-console", "l", false, "log to the terminal (always on in the foreground)")
+	f.BoolVarP(&s.console, "log-console", "l", false, "log to the terminal (always on in the foreground)")
 	f.StringVar(&s.logFormat, "log-format", "text", "log `format`: text or json")
 	f.StringVar(&s.logFile, "log-file", "",
 		"log to `FILE` when running in the background (default: RUN-DIR/clusterd.log)")
@@ -163,6 +175,10 @@ func run(cmd *cobra.Command, s *settings) error {
 	ctx := cmd.Context()
 	if done, err := s.other(); done {
 		return err
+	}
+	s.started = startedPipe()
+	if startedAsKeepalived() {
+		s.followKeepalived(cmd.Flags())
 	}
 	if cmd.Flags().Changed("no-syslog") {
 		s.facility = ""
@@ -191,8 +207,8 @@ func run(cmd *cobra.Command, s *settings) error {
 		return err
 	}
 	s.followConversion(log)
-	upgraded := supervisor.Upgraded()
-	if s.file != "" && !upgraded {
+	upgraded, placeholder := supervisor.Upgraded(), s.servedByMember()
+	if s.file != "" && !upgraded && !placeholder {
 		if err := s.readable(); err != nil {
 			return err
 		}
@@ -200,6 +216,8 @@ func run(cmd *cobra.Command, s *settings) error {
 	if !s.dontFork {
 		return s.fork()
 	}
+	// Whoever reads the PID file may signal at once. A reload is not lost, because no worker has read the file yet.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	host.NameProcess(filepath.Base(os.Args[0])) // after fork, the kernel calls it "exe"
 	s.warn(cmd.Flags(), log)
 	release, err := s.claimRunDir()
@@ -215,6 +233,9 @@ func run(cmd *cobra.Command, s *settings) error {
 	default:
 		return &exitError{exitFatal, err}
 	}
+	if placeholder {
+		return s.holdPlace(ctx, log)
+	}
 	if s.file == "" && !upgraded {
 		if member, err := s.awaitMembership(ctx, log); !member {
 			return err
@@ -223,9 +244,9 @@ func run(cmd *cobra.Command, s *settings) error {
 	return watch(ctx, s, upgraded, log)
 }
 
-// defaultFile is where keepalived looks, and -t without -f. It is never run without being asked
-// for: keepalived may be running it.
-const defaultFile = "/etc/keepalived/keepalived.conf"
+// defaultFile is where keepalived looks, and -t without -f. Under its own name, clusterd never runs it without
+// being asked to: keepalived may be running it.
+const defaultFile = dropin.ConfigFile
 
 func (s *settings) readable() error {
 	f, err := conffile.Open(s.file)
@@ -256,10 +277,14 @@ func (s *settings) logger() (*slog.Logger, error) {
 			ident += "_" + s.worker
 		}
 		h, err := openSyslog(facility, ident, level)
-		if err == nil {
+		switch asKeepalived := dropin.Current().AsKeepalived(); {
+		case err == nil && asKeepalived && s.console:
+			return slog.New(slog.NewMultiHandler(h, slog.NewTextHandler(os.Stderr, opt))), nil
+		case err == nil:
 			return slog.New(h), nil
+		case !asKeepalived: // a container has no syslog
+			fmt.Fprintf(os.Stderr, "clusterd: -S %s: %v; logging to standard error\n", s.facility, err)
 		}
-		fmt.Fprintf(os.Stderr, "clusterd: -S %s: %v; logging to standard error\n", s.facility, err)
 	}
 	switch s.logFormat {
 	case "text":
@@ -270,27 +295,6 @@ func (s *settings) logger() (*slog.Logger, error) {
 	return nil, &exitError{exitFatal, fmt.Errorf("--log-format %q: must be text or json", s.logFormat)}
 }
 
-// fork starts the same command in a session of its own and returns.
-func (s *settings) fork() error {
-	if err := os.MkdirAll(s.runDir, 0o755); err != nil {
-		return &exitError{exitFatal, err}
-	}
-	s.logFile = cmp.Or(s.logFile, filepath.Join(s.runDir, "clusterd.log"))
-	out, err := os.OpenFile(s.logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
-	if err != nil {
-		return &exitError{exitFatal, err}
-	}
-	defer out.Close()
-	c := exec.Command("/proc/self/exe", append([]string{"-n"}, os.Args[1:]...)...)
-	c.Args[0] = os.Args[0]
-	c.Stdout, c.Stderr = out, out
-	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := c.Start(); err != nil {
-		return &exitError{exitFatal, err}
-	}
-	return c.Process.Release()
-}
-
 // watch runs the parent.
 func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) error {
 	runtime.GOMAXPROCS(1) // a second processor would only be woken to find no work
@@ -299,7 +303,7 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		args = append(slices.Clone(args), "--use-file=", "--config-id=")
 	}
 	cfg := supervisor.WatchConfig{Standalone: s.file != "", Upgraded: upgraded, DontRespawn: s.dontRespawn,
-		Logger: log}
+		Logger: log, Started: s.started}
 	cfg.Binary, _ = os.Executable() // unknown: an upgrade is refused
 	add := func(name string) { cfg.Workers = append(cfg.Workers, supervisor.Worker{Name: name, Args: args}) }
 	witness := s.isWitness()
@@ -344,6 +348,7 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		cfg.Workers, cfg.Pairs = append(cfg.Workers, bgpWorker()), append(cfg.Pairs, [2]string{"checker", "bgp"})
 	}
 	if !upgraded && !witness && s.mayHave("startup_script") {
+		s.started() // the script may take long
 		once(startupScript, args, log)
 	}
 	err := supervisor.Watch(ctx, cfg)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"quorate/internal/dropin"
 	"quorate/node/host"
 )
 
@@ -42,6 +43,10 @@ func (s *settings) claimRunDir() (release func(), err error) {
 		return nil, fmt.Errorf("another clusterd is already running (pid %s, lock file %s)",
 			strings.TrimSpace(string(b)), s.lockPath())
 	}
+	if err := s.refuseRunningKeepalived(); err != nil {
+		lock.Close()
+		return nil, err
+	}
 	unmark, err := s.markRunFormat()
 	if err != nil {
 		lock.Close()
@@ -59,11 +64,25 @@ func (s *settings) claimRunDir() (release func(), err error) {
 		// for clusterctl to read; nothing here depends on it
 		_, _ = lock.Write(host.NoteAlone(alone, stateDir))
 	}
-	if err := s.writePID(); err != nil {
+	if s.note.ID != "" {
+		err = errors.Join(s.note.Save(), os.MkdirAll(filepath.Dir(s.pidFile), 0o755))
+	}
+	if err == nil {
+		err = s.writePID()
+	}
+	if err != nil {
 		lock.Close()
 		return nil, err
 	}
-	return func() { _ = os.Remove(s.pidPath()); unmark(); lock.Close() }, nil
+	return func() {
+		if other := dropin.Running(s.pidPath()); other == 0 || other == os.Getpid() { // a failed takeover restores it
+			_ = os.Remove(s.pidPath())
+		}
+		if unmark(); s.ownsRunDir && !s.keepVRRP && !s.keepIPVS { // thousands of daemons may come and go
+			_ = os.RemoveAll(s.runDir)
+		}
+		lock.Close()
+	}, nil
 }
 
 func (s *settings) writePID() error { return writeNumber(s.pidPath(), os.Getpid()) }

@@ -77,7 +77,8 @@ func (s *settings) checkMetricsAddress() error {
 // followConversion makes clusterd run as a member if "clusterctl init --convert" has converted the
 // standalone director that the command line describes. Its unit file may still have -f.
 func (s *settings) followConversion(log *slog.Logger) {
-	if abs, err := filepath.Abs(s.file); err != nil || s.file == "" || statedir.Converted(s.stateDir) != abs ||
+	if abs, err := filepath.Abs(s.file); err != nil || s.file == "" || s.note.ID != "" ||
+		statedir.Converted(s.stateDir) != abs ||
 		!s.isMember() {
 		return
 	}

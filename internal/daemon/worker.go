@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"quorate/config"
+	"quorate/internal/dropin"
 	"quorate/internal/procs"
 	"quorate/internal/scriptpolicy"
 	"quorate/node/host"
@@ -90,6 +91,12 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 		policy = gens.Policy
 		load = generations.LoadActive(gens, opt)
 	}
+	plain := load
+	load = func() (*config.Config, int64, error) {
+		cfg, gen, err := plain()
+		s.withFlags(cfg)
+		return cfg, gen, err
+	}
 	var global config.Global
 	first, gen, firstErr := load() // says where to run
 	if first != nil {
@@ -133,7 +140,7 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 	case "vrrp":
 		err = host.RunVRRP(ctx, host.VRRPConfig{Node: name, Load: load, Conn: conn, Generations: gens,
 			RunDir: s.runDir, Logger: log, Reload: reload, Dump: dumps(ctx), Show: s.dump,
-			Forced: s.namespace != "", Keep: s.keepVRRP, Alone: s.file != "",
+			Forced: s.namespace != "", Keep: s.keepVRRP, Suspended: s.suspended(), Alone: s.file != "",
 			OpenIPVS: netns.OpenIPVS(table), GCPercent: 100, Procs: procs.New()})
 	case "checker":
 		runtime.GOMAXPROCS(1) // to pass checks from processor to processor costs a fifth of them
@@ -149,6 +156,19 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 		return &exitError{exitConfig, err} // the parent stops too: nothing will repair the file
 	}
 	return err
+}
+
+// suspended returns a function that says why a member may own no VIPs, see holdPlace.
+func (s *settings) suspended() func() string {
+	if s.file != "" {
+		return nil
+	}
+	return func() string {
+		if pidFile := dropin.Follows(s.stateDir); pidFile != "" && dropin.Running(pidFile) == 0 {
+			return "keepalived is stopped on this host"
+		}
+		return ""
+	}
 }
 
 func (s *settings) generations() string { return filepath.Join(s.stateDir, "generations") }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 
+	"quorate/internal/dropin"
 	"quorate/ipvs/kernel"
 	"quorate/node/host/internal/asynclog"
 	"quorate/node/host/internal/loop"
@@ -13,7 +14,7 @@ import (
 // prepare sets up this process as a worker, and completes c. flush writes the queued log records.
 func prepare(c *loop.Config) (flush func()) {
 	supervisor.SealInherited()
-	NameProcess("clusterd: " + c.Name)
+	NameProcess(dropin.Current().ProcessName(c.Name))
 	if c.OpenIPVS == nil {
 		c.OpenIPVS = kernel.Open
 	}

@@ -39,6 +39,8 @@ type VRRPConfig struct {
 	Forced bool
 	// Alone marks a standalone director. If there is a Conn, it serves only for status and queries.
 	Alone bool
+	// Suspended is asked every second for a reason why this director may own no VIPs. It may be nil.
+	Suspended func() string
 	// Keep leaves the kernel state in place at shutdown, for the next worker.
 	Keep bool
 	// OpenIPVS opens the kernel's table for lvs_sync_daemon; nil: kernel.Open.
@@ -58,7 +60,7 @@ func RunVRRP(ctx context.Context, cfg VRRPConfig) error {
 		Forced: cfg.Forced, Keep: cfg.Keep, GCPercent: cfg.GCPercent, Procs: cfg.Procs, Standalone: cfg.Alone}
 	flush := prepare(&c)
 	defer flush()
-	return vrrpworker.Run(ctx, vrrpworker.Config{Config: c, Dump: cfg.Dump, Show: cfg.Show})
+	return vrrpworker.Run(ctx, vrrpworker.Config{Config: c, Dump: cfg.Dump, Show: cfg.Show, Suspended: cfg.Suspended})
 }
 
 // RunStandIn replaces a crash-looping vrrp worker until ctx ends. It keeps the VIPs in runDir's

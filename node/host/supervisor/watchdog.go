@@ -19,6 +19,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"quorate/internal/dropin"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/asynclog"
 )
@@ -66,6 +67,8 @@ type WatchConfig struct {
 	// first.
 	Ready  string
 	Logger *slog.Logger
+	// Started, if set, is called when that worker is ready for the first time.
+	Started func()
 
 	// StopTimeout is how long workers may take to stop before they are killed. 0: 5 s, as
 	// keepalived's child_wait_time.
@@ -153,6 +156,8 @@ type child struct {
 	crashes int       // in a row
 	idle    bool      // an auxiliary worker that is not needed
 	reload  bool      // asked for while dead
+	ready   bool      // cmd has reported that it is up, so it handles SIGHUP
+	missed  bool      // a reload was asked for before that
 	standIn *exec.Cmd // nil: none runs
 	pulse   *pulse    // of cmd
 	verdict string    // why the watchdog ended cmd itself
@@ -235,6 +240,7 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 			if look.Rang() {
 				look.SetPulse(lookEvery)
 				w.lookAfter()
+				w.reapOrphans()
 			}
 		case <-ctx.Done():
 			w.Logger.Info("Stopping", "cause", context.Cause(ctx))
@@ -243,7 +249,7 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 		case s := <-sigs:
 			if s == syscall.SIGHUP {
 				w.Logger.Info("Reloading ...")
-				w.signal(syscall.SIGHUP, func(*child) bool { return true })
+				w.reloadAll()
 				w.hurry() // it may have been the configuration
 				continue
 			}
@@ -278,7 +284,11 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 				w.told = true
 				w.Logger.Info("Startup complete")
 				w.sdNotify(daemon.SdNotifyReady)
+				if w.Started != nil {
+					w.Started()
+				}
 			}
+			w.becameReady(w.find(name))
 		}
 	}
 }
@@ -366,7 +376,7 @@ func (w *watchdog) start(c *child) error {
 	}
 	cmd := &exec.Cmd{
 		Path: cmp.Or(c.Program, w.Executable),
-		Args: append([]string{"clusterd: " + c.Name, "--worker=" + c.Name}, c.Args...),
+		Args: append([]string{dropin.Current().ProcessName(c.Name), "--worker=" + c.Name}, c.Args...),
 		Env: append(append(workerEnv(), EnvReady+"=3", envSign+"=4", envConns+"="+
 			strings.Join(words, ","), envAsRoot+"="+given.AsRoot), w.inheritance(c)...),
 		Stdin:      nil,
@@ -388,6 +398,7 @@ func (w *watchdog) start(c *child) error {
 	}
 	life := &pulse{line: &lifelineEnd{fd: -1}}
 	c.cmd, c.pulse, c.started, c.reload, c.verdict, c.died = cmd, life, time.Now(), false, "", ""
+	c.ready, c.missed = false, false
 	w.Logger.Info("worker started", "worker", c.Name, "pid", cmd.Process.Pid)
 	if c.crashes >= loopAfter {
 		time.AfterFunc(w.Settled, func() { deliver(w, w.steady, cmd) })

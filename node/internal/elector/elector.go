@@ -166,6 +166,9 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.VIPOrders:
 		e.overrides.set(ev.List)
 		e.applyOverrides()
+	case event.Suspended:
+		e.host.suspended = ev.Why
+		e.evaluate()
 	case event.Shutdown:
 		e.shutdown()
 		e.wantLeases() // none, so that a successor need not wait for their end

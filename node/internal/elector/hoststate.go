@@ -21,6 +21,7 @@ type hostState struct {
 	vmacs       []event.VMAC
 	refused     []netip.Addr // the last Refuse
 	refusedSent bool
+	suspended   string // see event.Suspended
 }
 
 // place is an address on an interface. An instance may have one address on several.

@@ -227,6 +227,9 @@ func (i *instance) linksKnown(e *Elector) bool {
 
 func (i *instance) currentFaults(e *Elector) []vrrp.FaultCause {
 	var faults []vrrp.FaultCause
+	if e.host.suspended != "" {
+		faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonServiceStopped, Detail: e.host.suspended})
+	}
 	switch held := i.cfg.Held(); held.Keyword {
 	case "unicast_peer":
 		faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonNotPeer, Detail: held.Why})

@@ -73,3 +73,9 @@ func (Heartbeat) action()  {}
 func (WantLeases) action() {}
 func (Leases) event()      {}
 func (Fence) action()      {}
+
+// Suspended puts all instances into FAULT, because the service that stands for this director's VIPs is stopped.
+// An empty Why ends that.
+type Suspended struct{ Why string }
+
+func (Suspended) event() {}

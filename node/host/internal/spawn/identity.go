@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 
 	"quorate/config"
+	"quorate/internal/dropin"
 )
 
 // Identity is the default user and environment of scripts.
@@ -79,7 +81,8 @@ func Credential(c config.Command, id Identity) (*syscall.Credential, error) {
 
 // scriptEnv returns a script's whole environment: PATH, clusterd's locale and time zone, and the
 // user. Scripts may run as another user, so they get nothing else, such as systemd's sockets and
-// credentials or secrets of the calling shell.
+// credentials or secrets of the calling shell. Under the name keepalived they inherit the daemon's environment
+// instead, which is how containers pass settings to them.
 func scriptEnv(cred *syscall.Credential) []string {
 	env := []string{"PATH=" + cmp.Or(os.Getenv("PATH"),
 		"/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"), "SHELL=/bin/sh"}
@@ -92,9 +95,11 @@ func scriptEnv(cred *syscall.Credential) []string {
 	if cred != nil {
 		uid = int(cred.Uid)
 	}
-	u, err := user.LookupId(strconv.Itoa(uid))
-	if err != nil {
-		return append(env, "HOME=/") // a UID without an account
+	if u, err := user.LookupId(strconv.Itoa(uid)); err != nil {
+		env = append(env, "HOME=/") // a UID without an account
+	} else {
+		env = append(env, "HOME="+u.HomeDir, "USER="+u.Username, "LOGNAME="+u.Username)
 	}
-	return append(env, "HOME="+u.HomeDir, "USER="+u.Username, "LOGNAME="+u.Username)
+	daemon := dropin.Current()
+	return append(env, slices.DeleteFunc(os.Environ(), func(v string) bool { return !daemon.Inherits(v) })...)
 }

@@ -37,6 +37,8 @@ type Config struct {
 	loop.Config
 	Dump <-chan keepalived.Dump // requests for keepalived's dump files
 	Show bool                   // log the running configuration at startup
+	// Suspended returns node.Suspended.Why. It may be nil.
+	Suspended func() string
 }
 
 // worker implements loop.Handler.
@@ -47,6 +49,7 @@ type worker struct {
 	machine      *node.Elector
 	waited       func(now time.Duration) bool // machine.Waited, except in tests
 	wallOffset   time.Duration                // from the monotonic to the wall clock, as last given to the machine
+	suspended    string                       // as last given to the machine
 	ownerChanges uint64                       // as of the last status
 
 	ifaces       map[string]*iface
@@ -153,6 +156,7 @@ func (w *worker) prime() {
 	clustered := w.cfg.Clustered()
 	w.give(node.Can{Fence: true, Ask: clustered, Watch: w.lookout != nil, Seek: clustered, Lease: clustered})
 	w.syncWallClock(w.give)
+	w.syncSuspended(w.give)
 	if w.cfg.Generations != nil { // the cluster worker reports when the initial sync is done
 		w.give(node.CatchUp{})
 	}
@@ -178,6 +182,16 @@ func (w *worker) syncWallClock(step func(node.Event)) {
 	if (unix - now - w.wallOffset).Abs() > time.Millisecond {
 		w.wallOffset = unix - now
 		step(node.WallClock{Unix: unix})
+	}
+}
+
+func (w *worker) syncSuspended(step func(node.Event)) {
+	if w.cfg.Suspended == nil {
+		return
+	}
+	if why := w.cfg.Suspended(); why != w.suspended {
+		w.suspended = why
+		step(node.Suspended{Why: why})
 	}
 }
 
@@ -291,6 +305,7 @@ func (w *worker) Stopped() {
 // Housekeep retries what has failed, except for changes that the machine retries itself.
 func (w *worker) Housekeep() {
 	w.syncWallClock(w.loop.Step)
+	w.syncSuspended(w.loop.Step)
 	nowait.Signal(w.lookForOthers)
 	w.install.CheckFirewall()
 	w.fence.Settle()

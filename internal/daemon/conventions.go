@@ -1,0 +1,116 @@
+package daemon
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"github.com/spf13/pflag"
+
+	"quorate/config"
+	"quorate/internal/buildinfo"
+	"quorate/internal/dropin"
+	"quorate/node/host/conffile"
+)
+
+// takeOverEnv has the effect of --take-over, for a unit whose command line cannot be changed.
+const takeOverEnv = "QUORATE_TAKE_OVER"
+
+// startedAsKeepalived reports whether the program was started under that name, or is a worker of such a daemon.
+func startedAsKeepalived() bool {
+	return filepath.Base(os.Args[0]) == dropin.Name || dropin.Current().AsKeepalived()
+}
+
+// printKeepalivedVersion prints what tools expect of keepalived --version. They read the first line, and
+// look for the options that enable JSON dumps and SNMP.
+func printKeepalivedVersion(w io.Writer) {
+	_, _ = fmt.Fprintf(w, `%s
+
+This is quorate %s, not keepalived. It follows keepalived 2.2.7, but has no D-Bus interface.
+
+configure options: --enable-snmp --enable-json --enable-bfd --enable-regex --with-init=systemd
+
+Config options:  NFTABLES LVS REGEX VRRP VRRP_AUTH VRRP_VMAC JSON BFD SNMP_VRRP SNMP_CHECKER SYSTEMD_NOTIFY
+`, dropin.Version, buildinfo.Version)
+}
+
+// followKeepalived replaces clusterd's defaults with keepalived's. The supervisor and its workers have the same
+// command line, so all arrive at the same settings.
+func (s *settings) followKeepalived(f *pflag.FlagSet) {
+	s.file = cmp.Or(s.file, dropin.ConfigFile)
+	s.takeOver = s.takeOver || os.Getenv(takeOverEnv) != ""
+	if !f.Changed("no-syslog") {
+		s.facility = cmp.Or(s.facility, dropin.Facility)
+	}
+	namespace, instance := s.namespace, ""
+	if s.pidFile == "" || s.vrrpPID == "" || s.checkerPID == "" {
+		namespace, instance = pidKeywords(s.file)
+		namespace = cmp.Or(s.namespace, namespace)
+	}
+	if s.pidFile == "" { // otherwise the children's default files would belong to another daemon
+		s.pidFile = dropin.PIDPath(dropin.Name, namespace, instance)
+	}
+	if abs, err := filepath.Abs(s.pidFile); err == nil {
+		s.pidFile = abs
+	}
+	d := dropin.Current()
+	if s.worker == "" {
+		d = dropin.Adopt(s.pidFile)
+	}
+	if !f.Changed("pid") || d.ID == dropin.DefaultID {
+		s.vrrpPID = cmp.Or(s.vrrpPID, dropin.PIDPath("vrrp", namespace, instance))
+		s.checkerPID = cmp.Or(s.checkerPID, dropin.PIDPath("checkers", namespace, instance))
+	}
+	s.memberRunDir = s.runDir
+	if !f.Changed("run-dir") {
+		s.runDir, s.ownsRunDir = d.RunDir(), true
+	}
+	s.note = dropin.Note{ID: d.ID, PID: os.Getpid(), PIDFile: s.pidFile, Namespace: namespace, RunDir: s.runDir}
+	s.note.File, _ = filepath.Abs(s.file)
+}
+
+// pidKeywords returns the values of net_namespace and instance in a main file, which change the PID files' names.
+// The supervisor does not parse configurations.
+func pidKeywords(path string) (namespace, instance string) {
+	f, err := conffile.Open(path)
+	if err != nil {
+		return "", ""
+	}
+	defer f.Close()
+	text, _ := io.ReadAll(io.LimitReader(f, config.MaxBytes))
+	keyword := regexp.MustCompile(`(?m)^[ \t]*(net_namespace|instance)[ \t]+"?([\w.-]+)`)
+	for _, m := range keyword.FindAllSubmatch(text, -1) {
+		if string(m[1]) == "instance" {
+			instance = string(m[2])
+		} else {
+			namespace = string(m[2])
+		}
+	}
+	return namespace, instance
+}
+
+// withFlags applies the flags that stand for keywords under the name keepalived.
+func (s *settings) withFlags(c *config.Config) {
+	if c == nil || !dropin.Current().AsKeepalived() {
+		return
+	}
+	if s.snmp {
+		c.Global.SNMP.VRRP.V, c.Global.SNMP.Checker.V = true, true
+	}
+	c.Global.SNMP.Socket.V = cmp.Or(s.snmpSocket, c.Global.SNMP.Socket.V)
+	if s.umask >= 0 {
+		c.Global.Umask.V, c.Global.Umask.Set = s.umask, true
+	}
+}
+
+// refuseRunningKeepalived fails if another program runs under the PID file, unless this one is to replace it.
+func (s *settings) refuseRunningKeepalived() error {
+	if pid := dropin.Running(s.pidPath()); pid != 0 && pid != os.Getpid() && !s.takeOver {
+		return fmt.Errorf("keepalived is already running (pid %d, PID file %s)\n  remedy: stop it, or give "+
+			"this daemon its own PID file with -p FILE", pid, s.pidPath())
+	}
+	return nil
+}

@@ -1,0 +1,121 @@
+package daemon
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+
+	"quorate/internal/dropin"
+	"quorate/node/host"
+	"quorate/node/host/supervisor"
+)
+
+// servedByMember reports whether the cluster member on this host runs the configuration that this daemon would.
+func (s *settings) servedByMember() bool {
+	if !dropin.Current().AsKeepalived() || s.takeOver || !s.isMember() {
+		return false
+	}
+	pushed, _ := filepath.Glob(filepath.Join(s.generations(), "gen-*"))
+	return dropin.Follows(s.stateDir) == s.pidFile || s.note.ID == dropin.DefaultID && len(pushed) > 0
+}
+
+// holdPlace is keepalived on a cluster member. The daemon runs in clusterd.service, and may own VIPs for as long
+// as this process lives. So stopping keepalived releases the VIPs, and the member keeps its vote.
+func (s *settings) holdPlace(ctx context.Context, log *slog.Logger) error {
+	sigs := make(chan os.Signal, 8)
+	signal.Notify(sigs, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2,
+		supervisor.SignalJSON, supervisor.SignalUpgrade)
+	if err := dropin.Follow(s.stateDir, s.pidFile); err != nil {
+		return &exitError{exitFatal, err}
+	}
+	s.forgetWorkers()
+	if err := s.writePID(); err != nil { // again, which tells a command that waits for the conversion
+		return &exitError{exitFatal, err}
+	}
+	log.Info("This host is a cluster member, so clusterd.service runs the configuration. Stopping keepalived " +
+		"releases this host's VIPs until it is started again")
+	_, _ = daemon.SdNotify(false, daemon.SdNotifyReady+"\nSTATUS=clusterd.service runs the cluster's configuration")
+	s.started()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case sig := <-sigs:
+			switch sig {
+			case syscall.SIGTERM, syscall.SIGINT:
+				log.Info("Stopping", "signal", sig.String())
+				return nil
+			case syscall.SIGHUP:
+				log.Warn("A cluster member does not read "+s.file, "next", "clusterctl push "+s.file)
+			case supervisor.SignalUpgrade:
+				binary, err := os.Executable()
+				if err == nil {
+					err = syscall.Exec(binary, os.Args, os.Environ())
+				}
+				log.Error("The upgrade failed; the old binary keeps running", "error", err)
+			default:
+				s.relayDump(sig.(syscall.Signal), log)
+			}
+		}
+	}
+}
+
+// forgetWorkers deletes the files of the standalone daemon that this process has been. The member has adopted its
+// VIPs and services.
+func (s *settings) forgetWorkers() {
+	for _, path := range []string{s.vrrpPID, s.checkerPID} {
+		_ = os.Remove(path)
+	}
+	if !s.ownsRunDir {
+		return
+	}
+	files, _ := os.ReadDir(s.runDir)
+	for _, f := range files {
+		if f.Name() != host.LockName && f.Name() != "clusterd.log" {
+			_ = os.RemoveAll(filepath.Join(s.runDir, f.Name()))
+		}
+	}
+}
+
+// relayDump has the member write a dump file. Its unit keeps it out of /tmp, so the file is copied there.
+func (s *settings) relayDump(sig syscall.Signal, log *slog.Logger) {
+	name := map[syscall.Signal]string{syscall.SIGUSR1: "keepalived.data", syscall.SIGUSR2: "keepalived.stats",
+		supervisor.SignalJSON: "keepalived.json"}[sig]
+	pid, _, _ := host.ReadNote(s.memberRunDir)
+	from, asked := filepath.Join(s.memberRunDir, name), time.Now()
+	_ = os.Remove(from)
+	if pid == 0 || syscall.Kill(pid, sig) != nil {
+		log.Warn("Cannot write "+name+", because clusterd is not running", "next", "systemctl start clusterd")
+		return
+	}
+	for ; time.Since(asked) < 2*time.Second; time.Sleep(10 * time.Millisecond) {
+		if text, err := os.ReadFile(from); err == nil {
+			if err := replaceDump(filepath.Join(os.TempDir(), name), text); err != nil {
+				log.Warn("Cannot write "+name, "error", err)
+			}
+			return
+		}
+	}
+}
+
+// replaceDump closes the file after the rename, because readers wait for inotify's IN_CLOSE_WRITE under its name.
+func replaceDump(path string, text []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if _, err = f.Write(text); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name())
+	}
+	return err
+}

@@ -1,0 +1,63 @@
+package dropin
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// FollowsName is a file in a member's state directory. It holds the path of a PID file, and means that the
+// director may own VIPs only while that process, named keepalived, runs. So stopping keepalived releases the VIPs
+// although the daemon runs in clusterd.service.
+const FollowsName = "follows-keepalived"
+
+// Follow makes the director of a state directory depend on the process of a PID file.
+func Follow(stateDir, pidFile string) error {
+	path := filepath.Join(stateDir, FollowsName)
+	f, err := os.CreateTemp(stateDir, FollowsName+".*")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(f.Name()) }()
+	_, err = f.WriteString(pidFile)
+	for _, step := range []func() error{f.Sync, f.Close, func() error { return os.Rename(f.Name(), path) }} {
+		if err == nil {
+			err = step()
+		}
+	}
+	return err
+}
+
+// Follows returns the PID file on which the director of a state directory depends, or "".
+func Follows(stateDir string) string {
+	return string(readSmall(filepath.Join(stateDir, FollowsName)))
+}
+
+// Running returns the PID in a PID file if that process runs under the name keepalived, and otherwise 0.
+func Running(pidFile string) int {
+	pid, _ := strconv.Atoi(strings.TrimSpace(string(readSmall(pidFile))))
+	stat := readSmall(fmt.Sprintf("/proc/%d/stat", pid))
+	if !bytes.Contains(stat, []byte(" ("+Name)) || bytes.Contains(stat, []byte(") Z ")) {
+		return 0
+	}
+	return pid
+}
+
+// readSmall returns the start of a file, or nothing. It does not wait for a named pipe.
+func readSmall(path string) []byte {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = f.Close() }()
+	if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() {
+		return nil
+	}
+	b := make([]byte, 4096)
+	n, _ := f.Read(b)
+	return b[:n]
+}
