@@ -29,7 +29,8 @@ func TestMain(m *testing.M) {
 		return
 	}
 	testscript.Main(m, map[string]func(){
-		"clusterd": func() { Main(nil) }, "clusterctl": clusterctl, "make-member": makeMember,
+		"keepalived": func() { Main(nil) },
+		"clusterd":   func() { Main(nil) }, "clusterctl": clusterctl, "make-member": makeMember,
 		"ask-standalone": askStandalone})
 }
 

@@ -35,6 +35,7 @@ func (c *Session) AddFlags(root *cobra.Command) {
 	f.StringVar(&c.Context, "context", os.Getenv("QUORATE_CONTEXT"),
 		"connect to a remote cluster: the `name` or path of a context file from \"clusterctl user add\"; "+
 			"also set by QUORATE_CONTEXT")
+	c.addDaemonFlag(root)
 }
 
 // Fork returns a session for another command line, which does not prompt for the passphrase again.
