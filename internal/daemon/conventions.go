@@ -42,6 +42,7 @@ Config options:  NFTABLES LVS REGEX VRRP VRRP_AUTH VRRP_VMAC JSON BFD SNMP_VRRP 
 func (s *settings) followKeepalived(f *pflag.FlagSet) {
 	s.file = cmp.Or(s.file, dropin.ConfigFile)
 	s.takeOver = s.takeOver || os.Getenv(takeOverEnv) != ""
+	_ = os.Unsetenv(takeOverEnv) // an upgrade keeps the environment
 	if !f.Changed("no-syslog") {
 		s.facility = cmp.Or(s.facility, dropin.Facility)
 	}

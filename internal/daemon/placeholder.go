@@ -18,11 +18,11 @@ import (
 
 // servedByMember reports whether the cluster member on this host runs the configuration that this daemon would.
 func (s *settings) servedByMember() bool {
-	if !dropin.Current().AsKeepalived() || s.takeOver || !s.isMember() {
+	if !dropin.Current().AsKeepalived() || !s.isMember() {
 		return false
 	}
 	pushed, _ := filepath.Glob(filepath.Join(s.generations(), "gen-*"))
-	return dropin.Follows(s.stateDir) == s.pidFile || s.note.ID == dropin.DefaultID && len(pushed) > 0
+	return dropin.Follows(s.stateDir) == s.pidFile || s.note.ID == dropin.DefaultID && len(pushed) > 0 && !s.takeOver
 }
 
 // holdPlace is keepalived on a cluster member. The daemon runs in clusterd.service, and may own VIPs for as long

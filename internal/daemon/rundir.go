@@ -43,7 +43,7 @@ func (s *settings) claimRunDir() (release func(), err error) {
 		return nil, fmt.Errorf("another clusterd is already running (pid %s, lock file %s)",
 			strings.TrimSpace(string(b)), s.lockPath())
 	}
-	if err := s.refuseRunningKeepalived(); err != nil {
+	if err := s.refuseRunningKeepalived(); err != nil && s.note.ID != "" {
 		lock.Close()
 		return nil, err
 	}

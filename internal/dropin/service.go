@@ -41,7 +41,9 @@ func Follows(stateDir string) string {
 func Running(pidFile string) int {
 	pid, _ := strconv.Atoi(strings.TrimSpace(string(readSmall(pidFile))))
 	stat := readSmall(fmt.Sprintf("/proc/%d/stat", pid))
-	if !bytes.Contains(stat, []byte(" ("+Name)) || bytes.Contains(stat, []byte(") Z ")) {
+	// After an upgrade, the process has its file's name for a moment.
+	named := bytes.Contains(stat, []byte(" ("+Name)) || bytes.Contains(stat, []byte(" (clusterd) "))
+	if !named || bytes.Contains(stat, []byte(") Z ")) {
 		return 0
 	}
 	return pid
