@@ -61,13 +61,18 @@ func (p *past) absence(t node.Entry, old string) *node.Entry {
 			return &p.Entries[k]
 		case e.Event == node.EventClusterNoQuorum && e.Time.Sub(t.Time) < noticeSpan && !p.restarted(old, silent, e.Time) &&
 			p.stallAt(old, t.Time) == nil && !p.linkLost(old, silent, e.Time) && old != t.Node &&
-			(heardOwner(t) == "" || p.sender(t) == old):
+			(heardOwner(t) == "" || p.sender(t) == old) && !advertisedAfter(t, e.Time):
 			return cmp.Or(p.filteredDuring(e, t), &p.Entries[k])
 		case end.IsZero() && e.Time.After(t.Time) && (e.Event.Subject() == "vrrp" || isStart(e)):
 			end = e.Time.Add(noticeSpan) // it is running again
 		}
 	}
 	return nil
+}
+
+// advertisedAfter reports whether the director that took over at t had received an advert after a given time.
+func advertisedAfter(t node.Entry, at time.Time) bool {
+	return t.Reason == "master-down" && t.Gap > 0 && heardOwner(t) != "" && t.Time.Add(-t.Gap).After(at)
 }
 
 // filteredDuring returns a director's report that its firewall drops adverts, while it had lost cluster quorum.
@@ -80,9 +85,17 @@ func (p *past) filteredDuring(lost, t node.Entry) *node.Entry {
 // oneWay reports whether adverts still passed between the two owners at the takeover t.
 func (p *past) oneWay(t node.Entry, old string) bool {
 	const twoAdverts = 2500 * time.Millisecond
+	end := t.Time.Add(twoAdverts)
+	if back := p.between(old, t.Time, t.Time.Add(undoneSpan), func(e node.Entry) bool {
+		return e.Event == node.EventClusterNoQuorum && e.To == "over"
+	}); back == nil { // with a longer advert interval, it takes longer
+		end = t.Time.Add(2 * noticeSpan)
+	} else if before := back.Time.Add(-2 * noticeSpan); before.After(end) {
+		end = before
+	}
 	heard := func(by, from string) bool {
 		return slices.ContainsFunc(p.whole, func(e node.Entry) bool {
-			return e.Node == by && !e.Time.Before(t.Time.Add(-time.Second)) && e.Time.Sub(t.Time) < twoAdverts &&
+			return e.Node == by && !e.Time.Before(t.Time.Add(-time.Second)) && e.Time.Before(end) &&
 				(e.Event == node.EventVRRPLowerPriority || outranked(e)) && p.sender(e) == from
 		})
 	}
@@ -195,8 +208,8 @@ func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 		return c, fmt.Sprintf("%[2]s stopped receiving adverts from %[1]s, although %[1]s is still up. "+
 			"Either the network was partitioned, a firewall dropped VRRP, or %[1]s stalled", old, t.Node)
 	case p.Failures[old] == problem.NotListening:
-		return problem.Because(old, problem.Killed, problem.HostDown), "adverts from " + old + " stopped, and " +
-			p.whyMissing(old)
+		return problem.Because(old, problem.Killed, problem.HostDown, problem.Stopped), "adverts from " + old +
+			" stopped, and " + p.whyMissing(old)
 	}
 	c.Reasons = []problem.Reason{problem.HostDown, problem.Stalled, problem.Partition, problem.LinkDown, problem.Firewall}
 	if p.hangs(old, t) {
