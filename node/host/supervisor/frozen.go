@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/dropin"
 	"quorate/internal/nowait"
 	"quorate/node/host/clock"
 )
@@ -26,12 +28,27 @@ const (
 	dumpLooks    = 4  // for its last words
 )
 
+// RestingBeat is the longest time between a worker's signs of life. Only a daemon that runs as keepalived rests.
+const RestingBeat = 4 * time.Second
+
+// nextLook returns the time until the watchdog looks at its workers again. It rests while they all have given a
+// sign of life, and no cluster worker reads its own.
+func (w *watchdog) nextLook() time.Duration {
+	if !dropin.Current().AsKeepalived() || os.Getpid() == 1 || slices.ContainsFunc(w.children, func(c *child) bool {
+		return c.cmd != nil && (c.Name == "cluster" || !c.pulse.beating || c.pulse.stopped > 0)
+	}) {
+		return lookEvery
+	}
+	return 2 * RestingBeat
+}
+
 // pulse is what the watchdog knows of a worker's life. It counts its own looks, not seconds: while
 // the machine is suspended, or too busy for the watchdog itself, it does not look.
 type pulse struct {
 	line    *lifelineEnd
 	beats   atomic.Uint32 // signs of life that came, one for each housekeeping of the event loop
 	seen    uint32        // of these at the last look
+	beating bool          // there was a new one at the last look
 	last    time.Time     // look
 	stopped int           // looks in a row at which it was
 	silent  int           // looks since the last sign of life
@@ -61,7 +78,7 @@ func (p *pulse) look(now time.Time, halted bool) prognosis {
 	if p.silent++; beats == 0 || beats != p.seen || late > 2*lookEvery {
 		p.silent = 0
 	}
-	p.seen = beats
+	p.seen, p.beating = beats, beats != p.seen
 	switch {
 	case p.stopped >= stoppedLooks:
 		return stopped

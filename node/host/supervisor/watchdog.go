@@ -238,9 +238,9 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 		select {
 		case <-look.C:
 			if look.Rang() {
-				look.SetPulse(lookEvery)
 				w.lookAfter()
 				w.reapOrphans()
+				look.SetPulse(w.nextLook())
 			}
 		case <-ctx.Done():
 			w.Logger.Info("Stopping", "cause", context.Cause(ctx))
@@ -277,6 +277,7 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 			if err := w.start(c); err != nil {
 				w.later(c, err)
 			}
+			look.SetPulse(lookEvery)
 		case cmd := <-w.steady:
 			w.settled(cmd)
 		case name := <-w.ready:

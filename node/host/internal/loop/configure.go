@@ -99,7 +99,7 @@ func (l *Loop) releaseMemory() {
 	if l.cfg.FreeMemory != nil {
 		go l.cfg.FreeMemory()
 	} else if l.sched.used.RTPriority.V == 0 { // a real-time thread must not wait for the collector
-		go debug.FreeOSMemory()
+		go freeMemory()
 	}
 }
 

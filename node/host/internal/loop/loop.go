@@ -10,6 +10,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/dropin"
 	"quorate/internal/procs"
 	"quorate/internal/scriptpolicy"
 	"quorate/ipvs"
@@ -304,7 +305,7 @@ func (l *Loop) Drain() {
 }
 
 func (l *Loop) loop(ctx context.Context, life *supervisor.Lifeline) {
-	l.house.SetPulse(housekeeping)
+	l.house.SetPulse(l.housekeepingEvery())
 	var soon <-chan time.Time
 	for ctx.Err() == nil { // cancellation takes precedence over other inputs
 		if at, ok := l.machine.Deadline(); ok {
@@ -328,7 +329,7 @@ func (l *Loop) loop(ctx context.Context, life *supervisor.Lifeline) {
 			l.loader.ask(request{})
 		case <-l.house.C:
 			if l.house.Rang() {
-				l.house.SetPulse(housekeeping)
+				l.house.SetPulse(l.housekeepingEvery())
 				life.Beat()
 				l.housekeep()
 			}
@@ -337,6 +338,15 @@ func (l *Loop) loop(ctx context.Context, life *supervisor.Lifeline) {
 			l.sendStatus()
 		}
 	}
+}
+
+// housekeepingEvery returns the time between two calls of housekeep. A host may run hundreds of daemons under
+// the name keepalived, which rest for longer while nobody reads their status.
+func (l *Loop) housekeepingEvery() time.Duration {
+	if dropin.Current().AsKeepalived() && !l.observed && !l.urgent && l.releaseAt.IsZero() {
+		return supervisor.RestingBeat
+	}
+	return housekeeping
 }
 
 // housekeep does all periodic work in one wake-up.

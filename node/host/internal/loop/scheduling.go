@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -49,10 +51,27 @@ func (l *Loop) Schedule(want config.Scheduling, spare ...int) {
 // LockMemory locks touched pages, so that an advert never waits for swap. It does nothing without the
 // privilege.
 func LockMemory(log *slog.Logger) {
-	const onFault = 4 // MCL_ONFAULT: Go reserves far more than it touches
-	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | onFault); err != nil {
+	if err := lockMemory(); err != nil {
 		log.Debug("memory is not locked", "error", err)
 	}
+}
+
+// memoryLocked is a property of the process.
+var memoryLocked atomic.Bool
+
+func lockMemory() error {
+	const onFault = 4 // MCL_ONFAULT: Go reserves far more than it touches
+	err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | onFault)
+	memoryLocked.Store(err == nil)
+	return err
+}
+
+// freeMemory returns the unused heap to the kernel, which does not take back locked pages.
+func freeMemory() {
+	if memoryLocked.Load() && unix.Munlockall() == nil {
+		defer func() { _ = lockMemory() }() // it has worked before
+	}
+	debug.FreeOSMemory()
 }
 
 // apply configures every thread except those in spare; the thread that starts scripts stays ordinary,
