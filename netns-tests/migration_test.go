@@ -12,7 +12,7 @@ import (
 	"quorate/internal/testenv"
 )
 
-// docs/from-keepalived.md, "Move a running pair": directors that run keepalived become a cluster
+// docs/from-keepalived.md, without take-over: directors that run keepalived become a cluster
 // while it runs, and then it is stopped, the owner's last; and the way back. clusterd may be
 // restarted while both run. A client that asks all the time is answered each time, and the address
 // moves to no other director, not for a moment.

@@ -17,28 +17,30 @@ import (
 // Shared by both machines.
 
 type (
-	Condition     = event.Condition
-	Event         = event.Event
-	Configure     = event.Configure
-	Shutdown      = event.Shutdown
-	Tick          = event.Tick
-	Action        = event.Action
-	Shared        = event.Shared
-	Report        = event.Report
-	Entry         = event.Entry
-	EventKind     = event.EventKind
-	Facts         = event.Facts
-	OverrideKind  = event.OverrideKind
-	Notify        = event.Notify
-	NotifyCommand = event.NotifyCommand
-	ScriptResult  = event.ScriptResult
-	FileNumber    = event.FileNumber
-	ProcessCount  = event.ProcessCount
-	BFDSession    = event.BFDSession
-	RunScript     = event.RunScript
-	WatchTrackers = event.WatchTrackers
-	Reached       = event.Reached
-	TellReached   = event.TellReached
+	Condition          = event.Condition
+	Event              = event.Event
+	Configure          = event.Configure
+	Shutdown           = event.Shutdown
+	Tick               = event.Tick
+	Action             = event.Action
+	Shared             = event.Shared
+	KeepalivedRuns     = event.KeepalivedRuns
+	KeepalivedBalances = event.KeepalivedBalances
+	Report             = event.Report
+	Entry              = event.Entry
+	EventKind          = event.EventKind
+	Facts              = event.Facts
+	OverrideKind       = event.OverrideKind
+	Notify             = event.Notify
+	NotifyCommand      = event.NotifyCommand
+	ScriptResult       = event.ScriptResult
+	FileNumber         = event.FileNumber
+	ProcessCount       = event.ProcessCount
+	BFDSession         = event.BFDSession
+	RunScript          = event.RunScript
+	WatchTrackers      = event.WatchTrackers
+	Reached            = event.Reached
+	TellReached        = event.TellReached
 )
 
 const (

@@ -129,7 +129,11 @@ func (d *director) balancerVerb(c *command) bool {
 			}
 		}
 		table, _ := d.kernel.Table()
-		d.s.Step(d.now, TableRead{Table: table})
+		if c.HasArg("keepalived") {
+			d.s.Step(d.now, KeepalivedBalances{Table: table})
+		} else {
+			d.s.Step(d.now, TableRead{Table: table})
+		}
 	case "refuse":
 		var bad netip.Addr
 		if len(c.CmdArgs) > 0 {

@@ -58,6 +58,7 @@ import (
 //	schedulers NAME …              those that the simulated kernel can load from now on
 //	present [IP …]                 which addresses of services the host has
 //	order [SERVER=MODE …]          what operators want from now on, by root; SERVER=(MODE,SERVICE) of one service
+//	table keepalived               input: the IPVS table that a keepalived on this host keeps
 //	members d1 d2 d3               the directors of the cluster
 //	says d2 [keep=10s]             what another one says of checks; a line of input: SERVER up|down [words]
 //	conns SERVER n=N               the connections that the kernel counts there

@@ -61,7 +61,8 @@ func (s *Status) mergeConditions(reports []Report) {
 		}
 	}
 	last := func(f finding) bool {
-		return f.Kind == node.EventVRRPOtherDaemon &&
+		takenOver := f.Case == node.CaseStop || f.Case == node.CaseKill // in any order
+		return f.Kind == node.EventVRRPOtherDaemon && !takenOver &&
 			slices.ContainsFunc(f.on, func(name string) bool { return slices.Contains(owners, name) })
 	}
 	for _, f := range all {

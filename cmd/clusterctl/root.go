@@ -17,6 +17,7 @@ import (
 	"quorate/cmd/clusterctl/internal/pushcmd"
 	"quorate/cmd/clusterctl/internal/servercmd"
 	"quorate/cmd/clusterctl/internal/statuscmd"
+	"quorate/cmd/clusterctl/internal/takeovercmd"
 	"quorate/cmd/clusterctl/internal/varcmd"
 	"quorate/internal/buildinfo"
 	"quorate/internal/console"
@@ -61,7 +62,8 @@ func newRoot(c *cli.Session) *cobra.Command {
 			configcmd.Import(c), configcmd.LSP(c)}},
 		{"cluster", "Cluster", []*cobra.Command{membercmd.Init(c), membercmd.Join(c), membercmd.Token(c),
 			membercmd.Member(c), accesscmd.User(c), accesscmd.Prometheus(c), accesscmd.Policy(c),
-			membercmd.Snapshot(c), membercmd.Migrate(c), membercmd.Recover(c), servercmd.RealServer(c)}},
+			membercmd.Snapshot(c), membercmd.Migrate(c), membercmd.Recover(c), takeovercmd.TakeOver(c),
+			servercmd.RealServer(c)}},
 		{"lab", "Lab", []*cobra.Command{
 			lab.Command("demo", "demonstrate a failover in an isolated lab on this machine"),
 			lab.Command("sim", "simulate failovers, split brain and VRRP conflicts"),

@@ -58,14 +58,11 @@ func (p *patient) checkOthers() {
 	if p.runsNothing() || p.Running == nil {
 		return // the other daemon serves until clusterd does
 	}
-	fix := ""
-	if strings.HasPrefix(p.OtherVRRP, "keepalived") {
-		fix = p.Config.StopKeepalived()
-	}
-	f := p.add(Warning, fix, "%s runs VRRP on this host", p.OtherVRRP)
-	f.Note = "do this on the backups first and on the owner last"
-	if fix == "" {
-		f.Note = "disable VRRP in that daemon's configuration and stop the daemon; " + f.Note
+	if f := p.add(Warning, "", "%s runs VRRP on this host", p.OtherVRRP); strings.HasPrefix(p.OtherVRRP, "keepalived") {
+		f.Fix = "clusterctl take-over"
+	} else {
+		f.Note = "disable VRRP in that daemon's configuration and stop the daemon; do this on the backups " +
+			"first and on the owner last"
 	}
 }
 

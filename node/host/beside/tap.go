@@ -1,6 +1,7 @@
 package beside
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -155,6 +156,7 @@ func (t *Tap) frame(f []byte) (ev node.OwnHostAdvert, ok bool) {
 	}
 	ev = node.OwnHostAdvert{Interface: t.name, VRID: id.vrid, IPv6: id.ipv6, Priority: id.priority}
 	if p.Proto == vrrp.ProtocolAH {
+		ev.Sequence = binary.BigEndian.Uint32(p.Payload[8:]) // RFC 4302 2
 		p.Payload = p.Payload[vrrp.AHLen:]
 	}
 	var a vrrp.Advert

@@ -126,14 +126,15 @@ func openFiles(pid string) (links []string) {
 func FindBalancers() Others {
 	sockets := foreignSockets()
 	var found []string
-	hidden := map[string]string{} // by parent, the last child, which is the one for VRRP
+	own := strconv.Itoa(os.Getppid()) // this daemon may run under the name keepalived too
+	hidden := map[string]string{}     // by parent, the last child, which is the one for VRRP
 	dirs, _ := os.ReadDir("/proc")
 	slices.SortFunc(dirs, func(a, b fs.DirEntry) int { // by number
 		return cmp.Or(cmp.Compare(len(a.Name()), len(b.Name())), strings.Compare(a.Name(), b.Name()))
 	})
 	for _, d := range dirs {
 		name, parent := processOf(d.Name())
-		if !strings.HasPrefix(name, keepalived) {
+		if !strings.HasPrefix(name, keepalived) || parent == own {
 			continue
 		}
 		if of, _ := processOf(parent); !strings.HasPrefix(of, keepalived) || !sameNetwork(d.Name()) {

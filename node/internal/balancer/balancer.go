@@ -19,6 +19,7 @@ type Services struct {
 	configured  bool           // false before the first Configure, and after one with None
 	stopped     bool
 	otherDaemon string // Shared.With
+	joined      joined // until the first configuration
 
 	services []*service // in file order
 	byName   map[string]*service
@@ -123,6 +124,8 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.pools.uplinks.update(now, ev.List)
 	case event.Shared:
 		s.otherDaemon = ev.With
+	case event.KeepalivedBalances:
+		s.joined = joinTable(ev.Table)
 	case event.Shutdown:
 		s.shutdown()
 		return
@@ -203,7 +206,9 @@ func (s *Services) shutdown() {
 	s.stopped = true
 	s.routing.step(announce.Stop{})
 	s.routing.configure(&config.Config{}, nil) // a local VIP without services would reset connections
-	s.pools.notifier.stopping(s.services)
+	if s.otherDaemon == "" {                   // otherwise the services stay
+		s.pools.notifier.stopping(s.services)
+	}
 	s.tuning.keepConnections(&s.out)
 	s.table.Shutdown(s.otherDaemon)
 	s.connSync.stop(&s.out)

@@ -74,7 +74,8 @@ func (s *Services) configure(ev event.Configure) {
 	slices.SortFunc(s.pools.timed, fileOrder)
 	s.overrides.reconfigure(s.services, d)
 	if first {
-		s.pools.notifier.starting(s.services)
+		s.pools.notifier.starting(slices.DeleteFunc(slices.Clone(s.services), s.joined.has))
+		s.joined = nil
 	}
 	if sharingChanged {
 		s.checks.refresh(s.services...)
@@ -231,7 +232,14 @@ func (s *Services) adopt(a *addition, starts []pendingStart) []pendingStart {
 			r.detail = NoCheck
 		}
 		up := old != nil && old.provenUp() || s.global == nil && s.recoveredUp(a.service, r)
+		joinedUp, joins := s.joined.serverUp(a.service, r)
+		if joins {
+			up = joinedUp
+		}
 		for i, c := range each(r.checks) {
+			if joins && !up {
+				c.startedDown, r.detail = true, wasDown
+			}
 			var was *check
 			if old != nil && i < len(old.checks) {
 				was = &old.checks[i]

@@ -116,6 +116,8 @@ type startup struct {
 	signed      time.Duration // the checkpointed clock of signed adverts
 	sequence    uint32        // the checkpointed AH sequence number, see noteSequence
 
+	joinBy time.Duration // the end of the wait for an advert, see keepalivedState
+
 	inheritUntil time.Duration // until then it may start as MASTER, see succeeds
 	succeeded    bool          // such an instance replaces this one, so it sends no priority 0
 }

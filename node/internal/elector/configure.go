@@ -19,7 +19,7 @@ import (
 func (e *Elector) configure(c event.Configure) {
 	clustered := c.Generation > 0 && e.generations.Number > 0
 	e.generations.Switch(c)
-	e.idle, e.otherDaemon.stop = c.None, c.Config.StopKeepalived()
+	e.idle = c.None
 	e.configureTrackers(c.Config)
 
 	e.inheritStatic()

@@ -6,7 +6,6 @@ import (
 	"math"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"quorate/config"
@@ -120,6 +119,8 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.syncDone(ev)
 	case event.Shared:
 		e.setOtherDaemon(ev.With)
+	case event.KeepalivedRuns:
+		e.setKeepalivedRouters(ev.Instances)
 	case event.OwnHostAdvert:
 		e.ownHostAdvert(ev)
 	case event.Former:
@@ -297,7 +298,7 @@ func (e *Elector) emit(a event.Action) { e.out = append(e.out, a) }
 
 // notify queues the scripts, FIFO lines and mail of a transition.
 func (e *Elector) notify(n event.Notify) {
-	if len(n.Commands) > 0 || n.Fifo || n.Mail {
+	if !e.otherDaemon.joining && (len(n.Commands) > 0 || n.Fifo || n.Mail) {
 		e.emit(n)
 	}
 }
@@ -322,7 +323,7 @@ func (e *Elector) evaluate() {
 // shutdown releases everything. The machine ignores all later events.
 func (e *Elector) shutdown() {
 	for _, i := range e.instances {
-		i.continued = i.m.State() == vrrp.Backup && strings.HasPrefix(e.otherDaemon.name, "keepalived")
+		i.continued = i.standsByWithKeepalived(e)
 		i.removeCopies(e)
 	}
 	for _, g := range e.groups {
@@ -340,7 +341,11 @@ func (e *Elector) shutdown() {
 			g.notify(e, "STOP")
 		}
 	}
-	e.configureVMACs(nil)
+	e.configureVMACs(slices.DeleteFunc(slices.Clone(e.host.vmacs), func(v event.VMAC) bool { // keepalived's stay
+		return !slices.ContainsFunc(e.instances, func(i *instance) bool {
+			return i.runByKeepalived(e) && i.cfg.Name == v.Instance
+		})
+	}))
 	e.stopped = true
 	e.updateSettings()
 	e.updateSyncDaemons()
@@ -421,6 +426,9 @@ func (i *instance) updateDue(e *Elector) {
 	}
 	if i.start.inheritUntil > e.now && !i.started {
 		due = min(due, i.start.inheritUntil)
+	}
+	if i.start.joinBy > e.now && !i.started {
+		due = min(due, i.start.joinBy)
 	}
 	if i.start.listening {
 		due = min(due, i.start.listenUntil)

@@ -165,6 +165,14 @@ func (i *instance) evaluate(e *Elector) {
 		return
 	}
 	adopt, successor := adoption == adoptNow, !i.started && e.now < i.start.inheritUntil
+	joining, joinsMaster := !i.started && !adopt && i.runByKeepalived(e), false
+	if joining {
+		state := i.keepalivedState(e)
+		if state == keepalivedUnknown {
+			return
+		}
+		joinsMaster = state == keepalivedMaster
+	}
 	i.own.tracks = i.tracks(e)
 	d := i.decide(e, nil)
 	start := policy.Start{Inherited: adopt, Successor: successor}
@@ -206,9 +214,17 @@ func (i *instance) evaluate(e *Elector) {
 		if joins {
 			i.own.lease.grace = e.now + leaseGrace
 		}
-		i.step(e, vrrp.Startup{Adopt: i.start.adopting || joins, Sequence: i.start.sequence,
-			Delay: i.global.StartupDelay.V, Listened: i.listened(e)})
-		i.start.adopting = false
+		startup := vrrp.Startup{Adopt: i.start.adopting || joins, Sequence: i.start.sequence,
+			Delay: i.global.StartupDelay.V, Listened: i.listened(e)}
+		if joining {
+			startup.Adopt, startup.Delay = startup.Adopt || joinsMaster && !start.Forbidden, 0
+		}
+		if joinsMaster && !i.other.heard {
+			i.other = otherOwner{until: e.now + BesideGrace(i.cfg.AdvertInt.V), heard: true}
+		}
+		e.otherDaemon.joining = joining
+		i.step(e, startup)
+		i.start.adopting, e.otherDaemon.joining = false, false
 	}
 }
 

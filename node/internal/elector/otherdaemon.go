@@ -25,7 +25,9 @@ type otherOwner struct {
 type otherDaemon struct {
 	name  string // empty if there is none
 	since time.Duration
-	stop  string // the command, if it is keepalived
+
+	routers map[vridKey]bool // those that a keepalived runs
+	joining bool             // an instance is starting in keepalived's state
 }
 
 // BesideGrace returns how long another daemon counts as master after its last advert: about as long as a
@@ -54,6 +56,10 @@ func (e *Elector) setOtherDaemon(with string) {
 		i.updateDue(e)
 	}
 	e.leave()
+	if len(e.otherDaemon.routers) > 0 { // an instance may have waited for keepalived's advert
+		e.otherDaemon.routers = nil
+		e.evaluate()
+	}
 }
 
 // otherIsMaster reports whether another daemon on this host advertises the virtual router.
@@ -100,6 +106,10 @@ func (e *Elector) ownHostAdvert(ev event.OwnHostAdvert) {
 	if ev.Priority > 0 {
 		i.other = otherOwner{until: e.now + BesideGrace(max(ev.Interval, i.cfg.AdvertInt.V)), heard: true,
 			vips: slices.Clone(ev.VIPs)}
+		if !i.started && i.runByKeepalived(e) {
+			i.start.sequence = ev.Sequence
+			i.evaluate(e)
+		}
 		i.updateDue(e)
 		return
 	}
@@ -172,7 +182,7 @@ const OwnerLast = ", on the owner's host last"
 func (e *Elector) coexistence() event.Condition {
 	todo, how := "remove VRRP from the other daemon's configuration"+OwnerLast, vrrp.Case("")
 	if strings.HasPrefix(e.otherDaemon.name, "keepalived") {
-		todo = "stop keepalived" + OwnerLast + ": " + e.otherDaemon.stop
+		todo = "replace keepalived: clusterctl take-over"
 		if how = event.CaseStop; e.generations.Running != nil && e.generations.Running.HasStopScripts() {
 			how = event.CaseKill
 		}

@@ -58,6 +58,7 @@ type OwnHostAdvert struct {
 	Priority  uint8
 	Interval  time.Duration
 	VIPs      []netip.Addr // nil if unknown
+	Sequence  uint32       // with auth_type AH
 }
 
 func (RefreshHeard) action() {}

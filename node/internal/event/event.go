@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"quorate/config"
+	"quorate/ipvs"
 )
 
 // Event is an input of Elector.Step or Services.Step.
@@ -39,6 +40,17 @@ type Action interface{ action() }
 // runs beside this daemon. Neither receives the other's adverts (IP_MULTICAST_LOOP is off), and its VIPs
 // must be left in place. For Services it names the daemons that balance, and comes before Shutdown.
 type Shared struct{ With string }
+
+// KeepalivedRuns lists the instances in the configurations of the keepaliveds among those daemons. It comes
+// before a Configure, and after a Shared.
+type KeepalivedRuns struct{ Instances []*config.Instance }
+
+// KeepalivedBalances has the IPVS table of a host on which a keepalived balances. It comes before the first
+// Configure.
+type KeepalivedBalances struct{ Table ipvs.Table }
+
+func (KeepalivedRuns) event()     {}
+func (KeepalivedBalances) event() {}
 
 // Floating lists the addresses that move between directors.
 func Floating(c *config.Config) (out []netip.Addr) {

@@ -12,6 +12,7 @@ import (
 	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/node"
+	"quorate/node/host/beside"
 	"quorate/node/host/bfd"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/checkpoint"
@@ -22,7 +23,6 @@ import (
 	"quorate/node/host/internal/syncpipe"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/numbers"
-	"quorate/node/host/proc"
 	"quorate/node/host/supervisor"
 )
 
@@ -39,6 +39,8 @@ const ipvsStop = 3 * time.Second // for removing the services at shutdown
 
 // worker implements loop.Handler.
 type worker struct {
+	hadServices bool // a configuration has had virtual servers
+
 	cfg     Config
 	loop    *loop.Loop
 	report  *report.Reporter
@@ -144,6 +146,7 @@ func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
 
 // Configure applies a configuration to the host side.
 func (w *worker) Configure(c *config.Config) {
+	w.joinKeepalived(c)
 	w.loop.Schedule(c.Global.CheckerSched, w.notifiers.Scripts.Spawn.Tid)
 	global := c.Global.NotifyFifo
 	global.Script = nil // started by the vrrp worker
@@ -173,7 +176,7 @@ func (w *worker) Conditions(now time.Duration) []node.Condition {
 // Stopping prepares for the machine's shutdown.
 func (w *worker) Stopping() {
 	w.withdrawRoutes()
-	w.loop.Step(node.Shared{With: string(proc.FindBalancers())})
+	w.loop.Step(node.Shared{With: string(beside.Balancers(w.loop.Current()))})
 }
 
 // Stopped waits for queued work and releases the worker's resources.

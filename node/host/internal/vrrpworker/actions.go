@@ -7,6 +7,7 @@ import (
 
 	"quorate/internal/control"
 	"quorate/node"
+	"quorate/node/host/beside"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/proc"
 	"quorate/node/host/rtnetlink"
@@ -107,6 +108,9 @@ func (w *worker) Input(v any) {
 	case proc.Others:
 		w.others = v
 		w.loop.Step(node.Shared{With: string(v)})
+		if v != "" {
+			w.loop.Step(beside.Routers())
+		}
 		for _, name := range slices.Sorted(maps.Keys(w.ifaces)) {
 			w.syncTap(w.ifaces[name])
 		}

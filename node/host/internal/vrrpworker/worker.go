@@ -12,6 +12,7 @@ import (
 	"quorate/config"
 	"quorate/internal/nowait"
 	"quorate/node"
+	"quorate/node/host/beside"
 	"quorate/node/host/bfd"
 	"quorate/node/host/clock"
 	"quorate/node/host/frame"
@@ -236,6 +237,9 @@ func (w *worker) Validate(old, next *config.Config) error { return checkInterfac
 
 // Configure applies a configuration to the host side.
 func (w *worker) Configure(c *config.Config) {
+	if w.others != "" {
+		w.give(beside.Routers())
+	}
 	w.loop.Schedule(schedulingFor(c, w.lookout != nil && w.cfg.Generations != nil),
 		w.notifiers.Scripts.Spawn.Tid)
 	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.VRRP.V, w.mib, keepalived.MIBGlobal, keepalived.MIBVRRP)

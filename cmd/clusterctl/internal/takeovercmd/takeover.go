@@ -1,0 +1,220 @@
+package takeovercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/config"
+	"quorate/internal/console"
+	"quorate/internal/control"
+	"quorate/internal/dropin"
+	"quorate/internal/pulse"
+	"quorate/node/host/beside"
+	"quorate/node/host/proc"
+)
+
+const (
+	defaultTimeout = 15 * time.Second
+	compareEvery   = 300 * time.Millisecond
+)
+
+// TakeOver returns the command.
+func TakeOver(c *cli.Session) *cobra.Command {
+	var pid int
+	cmd := &cobra.Command{Use: "take-over", Short: "replace the keepalived that runs on this host",
+		Args: console.NoArgs,
+		Long: `Replace the keepalived that runs beside clusterd on this host. No VIP moves, and
+no notify script runs. Run the command as root on each director, in any order,
+once clusterd has the configuration.
+
+The command waits until clusterd has every instance of keepalived in the same
+state. It then kills keepalived and disables keepalived.service. If the two
+still differ after --timeout (15s by default), it says how, and keepalived keeps
+running. Without a keepalived, the command does nothing.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			res, err := run(cmd.Context(), c, pid)
+			if err != nil {
+				return err
+			}
+			return c.Print(res, func(w io.Writer) {
+				if res.PID == 0 {
+					console.Say(w, "nothing to do: no other keepalived runs on this host\n")
+				} else {
+					console.Say(w, "clusterd has taken over from keepalived (pid %d)\n", res.PID)
+				}
+			})
+		}}
+	cmd.Flags().IntVar(&pid, "pid", 0, "the `pid` of keepalived's parent process, if several run on this host")
+	return cmd
+}
+
+type result struct {
+	Result string `json:"result"` // taken-over or unchanged
+	PID    int    `json:"pid,omitempty"`
+}
+
+// Run does what the command does, and prints nothing.
+func Run(ctx context.Context, c *cli.Session) error {
+	_, err := run(ctx, c, 0)
+	return err
+}
+
+// Running returns the keepalived in this network namespace, unless that is the daemon of --socket. Its PID is 0
+// if there is none. Several are an error.
+func Running(c *cli.Session) (proc.Keepalived, error) { return find(c, 0) }
+
+func find(c *cli.Session, pid int) (proc.Keepalived, error) {
+	own, _, _ := control.ReadLock(filepath.Dir(c.Socket))
+	all := proc.Keepaliveds(own)
+	if pid != 0 {
+		all = slices.DeleteFunc(all, func(k proc.Keepalived) bool { return k.PID != pid })
+		if len(all) == 0 && alive(pid) {
+			return proc.Keepalived{}, console.Usagef("--pid %d is not the parent process of another keepalived "+
+				"in this network namespace", pid)
+		}
+	}
+	switch len(all) {
+	case 0:
+		return proc.Keepalived{}, nil
+	case 1:
+		return all[0], nil
+	}
+	var names []string
+	for _, k := range all {
+		names = append(names, fmt.Sprintf("pid %d with %s", k.PID, k.File))
+	}
+	return proc.Keepalived{}, api.Errorf(api.CodeUsage, "several keepaliveds run on this host: %s",
+		strings.Join(names, ", ")).WithHint("choose one: clusterctl take-over --pid PID")
+}
+
+// handover is one run of the command.
+type handover struct {
+	keepalived proc.Keepalived
+	parent     *os.Process // a pidfd, so no later signal reaches a process that has reused the PID
+	client     *api.Client
+	runDir     string // clusterd's
+}
+
+func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
+	if c.Context != "" {
+		return result{}, console.Usagef("take-over acts on this host, so it cannot be used with --context")
+	}
+	if os.Geteuid() != 0 {
+		return result{}, api.Errorf(api.CodeDenied, "take-over must signal keepalived").WithHint("run it as root")
+	}
+	k, err := find(c, pid)
+	if err != nil || k.PID == 0 {
+		return result{Result: "unchanged"}, err
+	}
+	h := &handover{keepalived: k, client: api.NewClient(c.Socket), runDir: filepath.Dir(c.Socket)}
+	defer h.client.Close()
+	if h.parent, err = os.FindProcess(k.PID); err != nil {
+		return result{}, err
+	}
+	limit := cmp.Or(c.Timeout, defaultTimeout)
+	own, err := h.awaitAgreement(ctx, limit)
+	if err != nil {
+		h.withdraw()
+		return result{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(limit, defaultTimeout))
+	defer cancel()
+	if note, ours := noteOf(k.PID); ours && own.Standalone == "" {
+		err = h.makePlaceholder(ctx, note)
+	} else {
+		err = h.replace(ctx)
+	}
+	if err == nil {
+		h.awaitNoticed(ctx)
+	}
+	return result{"taken-over", k.PID}, err
+}
+
+// awaitAgreement waits until clusterd does all that keepalived does, and returns clusterd's status.
+func (h *handover) awaitAgreement(ctx context.Context, limit time.Duration) (*api.NodeStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	theirs := beside.Config(h.keepalived, config.Options{ShareChecks: true})
+	var why error
+	for {
+		own, err := h.compare(ctx, theirs)
+		if err == nil {
+			return own, nil
+		}
+		if why == nil || ctx.Err() == nil { // the deadline is no explanation
+			why = err
+		}
+		if !pulse.Sleep(ctx, compareEvery) {
+			return nil, cmp.Or[error](cli.Interrupted(ctx),
+				api.Errorf(api.CodeConflict, "keepalived (pid %d) keeps running: %v", h.keepalived.PID, why).
+					WithHint("clusterd must run the same configuration as keepalived (%s). Check clusterctl "+
+						"status, then repeat the command", h.keepalived.File))
+		}
+	}
+}
+
+func (h *handover) compare(ctx context.Context, theirs *config.Config) (*api.NodeStatus, error) {
+	own, err := h.client.Node(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(own.Instances) == 0 && own.Counts.All == 0 {
+		return nil, errNoConfiguration
+	}
+	var instances []instance
+	if len(theirs.Instances) > 0 || len(theirs.VirtualServers) == 0 { // without VRRP there is no dump
+		if instances, err = h.dump(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if own, err = h.client.Node(ctx); err != nil {
+		return nil, err
+	}
+	services := len(theirs.VirtualServers)
+	if !h.keepalived.Balances() { // as with -P
+		services = 0
+	}
+	return own, differences(instances, services, own)
+}
+
+// awaitNoticed waits until clusterd has seen keepalived end. Until then, it would leave its VIPs when it stops.
+func (h *handover) awaitNoticed(ctx context.Context) {
+	if len(proc.Keepaliveds(h.clusterd())) > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // another VRRP program may remain
+	defer cancel()
+	for {
+		own, err := h.client.Node(ctx)
+		if err != nil || !seesOtherDaemon(own) || !pulse.Sleep(ctx, 50*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// clusterd returns the PID of clusterd's supervisor, or 0.
+func (h *handover) clusterd() int {
+	pid, _, _ := control.ReadLock(h.runDir)
+	return pid
+}
+
+// noteOf returns the note of a clusterd that runs under the name keepalived.
+func noteOf(pid int) (dropin.Note, bool) {
+	for _, n := range dropin.List(dropin.RunRoot) {
+		if n.PID == pid {
+			return n, true
+		}
+	}
+	return dropin.Note{}, false
+}
