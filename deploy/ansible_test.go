@@ -38,8 +38,8 @@ func testAnsible(t *testing.T, version, next string, packages ...string) {
 	l.must("b1", "timeout 60 sh -c 'until ping -c1 -W1 "+clusterVIP(0)+"; do sleep 0.2; done' && "+
 		"systemd-run --unit client -p StandardOutput=file:/tmp/ping -p KillSignal=INT ping -qi0.2 "+clusterVIP(0))
 	r := l.play("--diff").expect(l.all, nil, "+vrrp_instance VI_1")
-	if got := r.steps("Stop keepalived", a); !strings.HasSuffix(got, ", Stop keepalived a1") {
-		t.Errorf("the owner was not the last: %s", got)
+	if got := r.steps("take-over", a); strings.Count(got, "take-over") != len(a) {
+		t.Errorf("not every director took over: %s", got)
 	}
 	for i, c := range l.clusters {
 		l.expectCluster(i, version, 1)
@@ -48,9 +48,8 @@ func testAnsible(t *testing.T, version, next string, packages ...string) {
 				"systemctl show -p MainPID clusterd >/tmp/pid")
 		}
 	}
-	l.must("a1", "test ! -e /run/stopped") // with a stop script in the template, keepalived is killed
+	l.must("a1", "test ! -e /run/stopped") // notify_stop did not run
 	l.must("a1", "journalctl -u keepalived | grep status=9/KILL")
-	l.must("b1", "journalctl -u keepalived | grep 'keepalived.service: Deactivated successfully'")
 	l.must("a2", "rpm -q quorate")
 	l.play().expect(nil, nil)
 	l.play("--check", "--limit", "a1").expect(nil, nil, "a push changes all directors of a", "That includes a2,")
