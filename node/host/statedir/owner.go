@@ -30,6 +30,11 @@ func Owner(dir, program string) (*syscall.Credential, *AsRoot) {
 	if os.Geteuid() != 0 || scriptpolicy.InUserNamespace() {
 		return nil, nil // an ordinary user already, as the host sees it
 	}
+	if !maySwitchUser() {
+		return nil, &AsRoot{"clusterd lacks the capabilities to start it as another user",
+			"give the container or service CAP_CHOWN, CAP_SETUID, CAP_SETGID, CAP_SETPCAP, CAP_FOWNER, " +
+				"CAP_DAC_OVERRIDE and CAP_KILL, then restart it"}
+	}
 	u, err := user.Lookup(User)
 	if err != nil {
 		return nil, &AsRoot{fmt.Sprintf("the system user %q does not exist", User),
@@ -64,6 +69,15 @@ func Owner(dir, program string) (*syscall.Credential, *AsRoot) {
 		}
 	}
 	return c, nil
+}
+
+// maySwitchUser reports whether this process can give files to another user and start a process as that user.
+// Root in a container often cannot.
+func maySwitchUser() bool {
+	const need = 1<<unix.CAP_CHOWN | 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID
+	var sets [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+	return err != nil || sets[0].Effective&need == need
 }
 
 // notEntered is what somebody cannot enter, or run, of path and the directories above; empty:
