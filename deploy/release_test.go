@@ -42,6 +42,12 @@ func TestRelease(t *testing.T) {
 		})
 	})
 	t.Run("bgp", func(t *testing.T) { testBGP(t, file("deb"), upgrade+"deb") })
+	if testenv.Soak() {
+		t.Run("keepalived", func(t *testing.T) { testKeepalived(t, here, upgrade+"deb") })
+		t.Run("keepalived-fallback", func(t *testing.T) { testKeepalivedFallback(t, here) })
+		t.Run("keepalived-rpm", func(t *testing.T) { testKeepalivedRPM(t, here) })
+		t.Run("pod", func(t *testing.T) { testPod(t, file("oci.tar")) })
+	}
 	t.Run("rpm", func(t *testing.T) { testRPM(t, file("rpm")) })
 	t.Run("image", func(t *testing.T) { testImage(t, file("oci.tar")) })
 	t.Run("references", func(t *testing.T) { testReferences(t, file("deb")) })
@@ -73,8 +79,8 @@ git ls-files --cached --others --exclude-standard | while read -r f; do [ ! -e "
 // testReproducible compares the release with what "make stage" has built in clone: the programs, and
 // the tar archive, which has every file of the packages. A soak compares a whole second release.
 func testReproducible(t *testing.T, clone, here, version string) {
-	// Four programs, a deb, an rpm, a tar, an image, the bill of materials, and SHA256SUMS.
-	const files = 10
+	// Four programs, two debs, two rpms, a tar, an image, the bill of materials, and SHA256SUMS.
+	const files = 12
 	first, second, want := sums(t, here), sums(t, filepath.Join(clone, "build/stage")), 5
 	delete(second, "SHA256SUMS")
 	delete(second, "version")

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -53,47 +54,64 @@ func (r *release) rpm(arch string, tree []file) error {
 	return r.pack(arch, tree, "rpm", fields{
 		"license": "Apache-2.0",
 		"depends": []string{"/bin/sh"},
-		"rpm": fields{"summary": summary, "buildhost": "localhost", "packager": maintainer,
-			"compression": compression + ":6"}, // the default of 9 takes several times as long
+		"rpm":     rpmFields(summary),
 	})
 }
 
-func (r *release) pack(arch string, tree []file, format string, config fields) (err error) {
-	var contents []fields
+func rpmFields(summary string) fields {
+	return fields{"summary": summary, "buildhost": "localhost", "packager": maintainer,
+		"compression": compression + ":6"} // the default of 9 takes several times as long
+}
+
+// pack makes the package quorate.
+func (r *release) pack(arch string, tree []file, format string, config fields) error {
+	script := func(name string) string { return filepath.Join(r.root, "deploy/package", name) }
+	maps.Copy(config, fields{"name": "quorate", "arch": arch, "description": description,
+		"contents": r.contents(tree),
+		"scripts": fields{"preinstall": script("preinstall"), "postinstall": script("postinstall"),
+			"preremove": script("preremove"), "postremove": script("postremove")}})
+	return r.nfpm(format, r.name(arch, "."+format), config)
+}
+
+// contents describes files and their own directories to nfpm.
+func (r *release) contents(tree []file) (contents []fields) {
 	for _, f := range tree {
-		c := fields{"src": f.src, "dst": f.dst,
-			"file_info": fields{"mode": f.mode, "mtime": r.date.Format(time.RFC3339), "owner": "root",
-				"group": "root"}}
+		c := fields{"src": f.src, "dst": f.dst, "file_info": r.fileInfo(f.mode)}
 		if f.config {
 			c["type"] = "config|noreplace"
 		}
 		contents = append(contents, c)
 	}
 	for _, dir := range ownDirectories(tree) {
-		contents = append(contents, fields{"dst": dir, "type": "dir", "file_info": fields{"mode": 0o755,
-			"mtime": r.date.Format(time.RFC3339), "owner": "root", "group": "root"}})
+		contents = append(contents, r.directory(dir))
 	}
-	script := func(name string) string { return filepath.Join(r.root, "deploy/package", name) }
-	for key, value := range (fields{"name": "quorate", "arch": arch, "platform": "linux",
-		"version":        r.version,
-		"version_schema": "none", "section": "net", "priority": "optional", "maintainer": maintainer,
-		"description": description, "mtime": r.date.Format(time.RFC3339), "disable_globbing": true,
-		"contents": contents,
-		"scripts": fields{"preinstall": script("preinstall"), "postinstall": script("postinstall"),
-			"preremove": script("preremove"), "postremove": script("postremove")}}) {
-		config[key] = value
-	}
+	return contents
+}
+
+func (r *release) directory(dst string) fields {
+	return fields{"dst": dst, "type": "dir", "file_info": r.fileInfo(0o755)}
+}
+
+func (r *release) fileInfo(mode os.FileMode) fields {
+	return fields{"mode": mode, "mtime": r.date.Format(time.RFC3339), "owner": "root", "group": "root"}
+}
+
+// nfpm adds what all packages have in common to config, and writes the package to target.
+func (r *release) nfpm(format, target string, config fields) error {
+	maps.Copy(config, fields{"platform": "linux", "version": r.version, "version_schema": "none",
+		"section": "net", "priority": "optional", "maintainer": maintainer,
+		"mtime": r.date.Format(time.RFC3339), "disable_globbing": true})
 	text, err := json.Marshal(config)
 	if err != nil {
 		return err
 	}
-	file := r.name(arch, "."+format+".json")
+	file := target + ".json"
 	if err := os.WriteFile(file, text, 0o644); err != nil {
 		return err
 	}
 	defer func() { _ = os.Remove(file) }()
 	_, err = r.run([]string{fmt.Sprintf("SOURCE_DATE_EPOCH=%d", r.date.Unix())}, "go", "run", nfpm, "package",
-		"--config", file, "--packager", format, "--target", r.name(arch, "."+format))
+		"--config", file, "--packager", format, "--target", target)
 	return err
 }
 

@@ -61,9 +61,12 @@ func (r *release) make(archs []string) (err error) {
 		return err
 	}
 	// Only what is ours: somebody may have named a directory that has more in it.
-	old, _ := filepath.Glob(filepath.Join(r.out, "quorate_*"))
+	old, _ := os.ReadDir(r.out)
 	for _, f := range old {
-		if err := os.RemoveAll(f); err != nil {
+		if !ours(f.Name()) {
+			continue
+		}
+		if err := os.RemoveAll(filepath.Join(r.out, f.Name())); err != nil {
 			return err
 		}
 	}
@@ -99,7 +102,7 @@ func (r *release) make(archs []string) (err error) {
 			name string
 			make func(arch string, tree []file) error
 		}{{"tar", r.tar}, {"image", r.image}, {"deb", r.deb}, {"rpm", r.rpm}, {"bill", r.bill}} {
-			if r.only != "" && !slices.Contains(strings.Split(r.only, ","), kind.name) {
+			if !r.wants(kind.name) {
 				continue
 			}
 			if err := kind.make(arch, tree); err != nil {
@@ -107,7 +110,24 @@ func (r *release) make(archs []string) (err error) {
 			}
 		}
 	}
+	for _, format := range []string{"deb", "rpm"} {
+		if !r.wants(format) {
+			continue
+		}
+		if err := r.keepalived(format); err != nil {
+			return err
+		}
+	}
 	return r.sums()
+}
+
+func (r *release) wants(kind string) bool {
+	return r.only == "" || slices.Contains(strings.Split(r.only, ","), kind)
+}
+
+// ours reports whether a name in the output directory belongs to a release.
+func ours(name string) bool {
+	return strings.HasPrefix(name, "quorate_") || strings.HasPrefix(name, "quorate-keepalived_")
 }
 
 // name is the path of a file of the release.
@@ -135,7 +155,7 @@ func (r *release) sums() error {
 	var text strings.Builder
 	err := filepath.WalkDir(r.out, func(path string, d os.DirEntry, err error) error {
 		rel, _ := filepath.Rel(r.out, path)
-		if err != nil || d.IsDir() || !strings.HasPrefix(rel, "quorate_") {
+		if err != nil || d.IsDir() || !ours(rel) {
 			return err
 		}
 		sum, err := sha256Of(path)

@@ -56,7 +56,7 @@ func (r *release) sharedFiles(stage, native string) (all []file, err error) {
 		"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md",
 		"docs/*.*", "docs/examples/*", "docs/screens/*", "docs/zh/*",
 		"examples/*.conf", "examples/*.sh", "examples/routers/*", "deploy/prometheus/quorate.rules.yml",
-		"node/host/README.md", "netns-tests/README.md", "netns-tests/scenarios/*.txt",
+		"deploy/container/*", "node/host/README.md", "netns-tests/README.md", "netns-tests/scenarios/*.txt",
 	} {
 		files[pattern] = docDir + strings.TrimSuffix(pattern, path.Base(pattern))
 	}
