@@ -44,6 +44,7 @@ func TestRelease(t *testing.T) {
 	t.Run("bgp", func(t *testing.T) { testBGP(t, file("deb"), upgrade+"deb") })
 	if testenv.Soak() {
 		t.Run("keepalived", func(t *testing.T) { testKeepalived(t, here, upgrade+"deb") })
+		t.Run("keepalived-to-cluster", func(t *testing.T) { testKeepalivedToCluster(t, here) })
 		t.Run("keepalived-fallback", func(t *testing.T) { testKeepalivedFallback(t, here) })
 		t.Run("keepalived-rpm", func(t *testing.T) { testKeepalivedRPM(t, here) })
 		t.Run("pod", func(t *testing.T) { testPod(t, file("oci.tar")) })

@@ -13,7 +13,7 @@ var transitionReasons = map[string][]string{
 		"order", "no-lease"},
 	"master": {"startup", "owner", "master-down", "priority-zero", "preempt", "order", "cut-off"},
 	"fault": {"interface-down", "no-address", "no-socket", "not-a-peer", "track-failed", "bad-config",
-		"sync-group", "no-priority"},
+		"sync-group", "no-priority", "service-stopped"},
 }
 
 var repairKinds = []string{"address", "firewall", "interface", "route", "rule", "service", "sysctl"}

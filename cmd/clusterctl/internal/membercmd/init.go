@@ -84,8 +84,8 @@ differ from the first run, the command reports the difference and exits with 7.`
 	}
 	cmd.Flags().StringVar(&f.opts.Cluster, "cluster", "quorate", "`name` of the cluster")
 	cmd.Flags().BoolVar(&f.convert, "convert", false,
-		"turn the running standalone clusterd (-f FILE) into the first member, without downtime. Its "+
-			"configuration becomes generation 1")
+		"replace the running keepalived or standalone clusterd (-f FILE) with the first member, without "+
+			"downtime. Its configuration becomes generation 1")
 	f.addFlags(cmd)
 	return cmd
 }
@@ -113,10 +113,15 @@ func (f *clusterFlags) addFlags(cmd *cobra.Command) {
 // backup.
 func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open func() (*backup.Backup, error)) (err error) {
 	var convert *conversion
-	if f.convert {
-		if convert, err = planConversion(c, cmd, f); err != nil {
-			return err
-		}
+	var adopt *adoption
+	if _, standalone, _ := control.ReadLock(filepath.Dir(c.Socket)); f.convert && standalone == "" {
+		adopt, err = planAdoption(c, f.opts.Name)
+	}
+	if f.convert && adopt == nil && err == nil {
+		convert, err = planConversion(c, cmd, f)
+	}
+	if err != nil {
+		return err
 	}
 	o := f.opts
 	if o.TTL <= 0 {
@@ -138,6 +143,8 @@ func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open fun
 		return err
 	} else if id != nil && convert != nil {
 		return convert.resume(cmd.Context(), id)
+	} else if id != nil && adopt != nil {
+		return adopt.resume(cmd.Context(), id)
 	} else if id != nil {
 		return showUnchanged(c, id)
 	}
@@ -145,6 +152,10 @@ func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open fun
 	if err == nil && convert != nil {
 		err = convert.run(cmd.Context())
 		next = func() string { return convertedNote }
+	}
+	if err == nil && adopt != nil {
+		err = adopt.run(cmd.Context())
+		next = func() string { return adoptedNote }
 	}
 	if err != nil {
 		return err
@@ -219,6 +230,7 @@ func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, n
 
 func Join(c *cli.Session) *cobra.Command {
 	var o enroll.JoinOptions
+	var convert bool
 	cmd := &cobra.Command{
 		Use: "join --address IP[:PORT]", Short: "add this host to an existing cluster",
 		Args: cobra.MaximumNArgs(1),
@@ -243,8 +255,14 @@ differ from the first run, the command reports the difference and exits with 7.`
 			o.Address, o.Now, o.Timeout = identity.WithPort(o.Address), time.Now, cmp.Or(c.Timeout, cli.DefaultTimeout)
 			var next func() string
 			o.StateDir, next = chooseStateDir(c, cmd, o.StateDir)
+			adopt, err := planJoinAdoption(c, o, convert)
+			if err != nil {
+				return err
+			}
 			if id, err := enroll.AlreadyJoined(cmd.Context(), o); err != nil {
 				return err
+			} else if id != nil && adopt != nil {
+				return adopt.resume(cmd.Context(), id)
 			} else if id != nil {
 				return showUnchanged(c, id)
 			}
@@ -255,6 +273,12 @@ differ from the first run, the command reports the difference and exits with 7.`
 				return err
 			}
 			then := next()
+			if adopt != nil {
+				if err := adopt.run(cmd.Context()); err != nil {
+					return err
+				}
+				then = adoptedNote
+			}
 			return c.Print(map[string]any{"result": "joined", "cluster": id.Cluster, "name": id.Name, "address": id.Address,
 				"state_dir": o.StateDir, "members": id.Roster.Members, "policy_lacks": lacks}, func(w io.Writer) {
 				console.Say(w, "joined cluster %s as %s at %s (%d members; state in %s)\n",
@@ -276,6 +300,9 @@ differ from the first run, the command reports the difference and exits with 7.`
 	addSecretFlag(cmd)
 	cmd.Flags().StringSliceVar(&o.Members, "member", nil,
 		"with --secret-file: comma-separated `addresses` (IP[:PORT]) of directors in the cluster")
+	cmd.Flags().BoolVar(&convert, "convert", false,
+		"merge the running keepalived's configuration into the cluster's, and replace that keepalived "+
+			"without downtime")
 	cmd.Flags().BoolVar(&o.Witness, "witness", false,
 		"join as a witness, which gives a two-director cluster a third vote; a witness runs no VRRP or health "+
 			"checks and receives no pushes")

@@ -1,0 +1,34 @@
+package deploy
+
+import "testing"
+
+// testKeepalivedToCluster takes a keepalived pair to the package and then to a cluster. Its check script, which stops
+// keepalived, must move the VIP afterwards too.
+func testKeepalivedToCluster(t *testing.T, dist string) {
+	h := keepalivedPair(t, dist)
+	h.quietly(func() {
+		for _, d := range []string{"d2", "d1"} {
+			h.must(d, install)
+		}
+		h.must("d1", "clusterctl status | grep 192.168.2.240 && clusterctl daemons | grep /run/keepalived.pid")
+		h.must("d1", "clusterctl init --convert --address 192.168.2.210 -o json >created")
+		h.must("d2", `sed -n 's/.*"token": *"\([^"]*\)".*/\1/p' created | clusterctl join --convert --address 192.168.2.211`)
+		h.must("d1", "clusterctl wait --for=healthy && clusterctl init --convert --address 192.168.2.210 | grep unchanged")
+		for _, d := range []string{"d1", "d2"} {
+			h.must(d, "systemctl is-active keepalived && [ $(pgrep -cx keepalived) = 1 ]")
+		}
+		h.must("d2", "clusterctl get | grep '@d2 *priority 100'")
+	})
+
+	h.must("d1", "systemctl mask --now nginx")
+	h.must("client", "bash pair.sh await d2")
+	h.must("d1", "timeout 20 sh -c 'until clusterctl status | grep \"keepalived is stopped\"; do sleep 0.2; done'")
+	h.must("d2", "clusterctl wait --for=quorum")
+	h.must("d1", "systemctl unmask nginx && systemctl start nginx keepalived")
+	h.must("client", "bash pair.sh await d1")
+
+	h.must("d1", "kill -USR1 $(cat /run/keepalived.pid) && "+
+		"timeout 20 sh -c 'until grep \"State = MASTER\" /tmp/keepalived.data; do sleep 0.2; done'")
+	h.must("d1", "kill -KILL $(cat /run/keepalived.pid)")
+	h.must("client", "bash pair.sh await d2")
+}
