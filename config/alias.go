@@ -126,10 +126,14 @@ func JSONSchema() map[string]any { return theSchema().JSONSchema() }
 // mains has each director's main file. Differences get @NAME prefixes, and lines that keepalived
 // ignores are commented out with the reason. The diagnostics refer to the result.
 func Merge(name string, nodes []string, mains map[string]string, src func(node string) Source) (string, Diagnostics) {
+	return newImporter().Merge(name, nodes, mains, src)
+}
+
+func newImporter() importer.Importer {
 	return importer.Importer{Schema: theSchema(),
 		Lint: func(main string, src Source, id string) Diagnostics { return Lint(main, src, Options{ConfigID: id}) },
 		Render: func(main string, src Source, ids []string) Diagnostics {
 			_, ds := Render(main, src, ids)
 			return ds
-		}}.Merge(name, nodes, mains, src)
+		}}
 }

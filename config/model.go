@@ -40,6 +40,8 @@ type Config struct {
 	services programs          // what services run and look for: LintTree does not keep them
 	timings  map[string]Timing // by instance name; nil outside a cluster
 	servers  []netip.Addr      // see SomeRealServers
+
+	skippedLines Diagnostics // see Skipped
 }
 
 // Global is global_defs.

@@ -67,8 +67,9 @@ type Options struct {
 // # Differences from keepalived
 //
 // An undefined ${NAME}, a control character, an unknown keyword or an invalid value is an error.
-// Only Merge reads such a file as keepalived does. A script may be defined after its use, and a line
-// may exceed 1023 bytes; both cause a warning. Each diagnostic appears once. ${_RANDOM} is
+// Only Merge and ParseAsKeepalived read such a file as keepalived does.
+// A script may be defined after its use, and a line may exceed 1023 bytes; both cause a warning.
+// Each diagnostic appears once. ${_RANDOM} is
 // repeatable, so a check, a push and a restart agree. Where keepalived 2.2.7 and 2.4 differ, Parse
 // follows 2.4 and adds a note.
 func Parse(main string, src Source, opt Options) (*Config, Diagnostics) {
@@ -102,8 +103,9 @@ func LintTree(main string, src Source, opt Options) (cfg *Config, ds Diagnostics
 	return cfg, ds, ids
 }
 
-// mode selects optimizations, which never change the result.
+// mode selects how read works. Only lines changes the result.
 type mode struct {
+	lines      []syntax.Line // see syntax.Input
 	noFastPath bool
 	memo       *memoRun
 	// active is set in the second pass of Options.NoServices over a file with active-active VIPs. The
@@ -118,6 +120,7 @@ func input(main string, src Source, opt Options) syntax.Input {
 // read parses and decodes a configuration. It also returns the config IDs that its conditions name.
 func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics, []syntax.Word) {
 	in := input(main, src, opt)
+	in.Lines = how.lines
 	d := &decoder{Sink: in.Sink, id: opt.ConfigID, schema: in.Schema, rules: theRules(), cfg: &Config{},
 		memo: how.memo, noServices: opt.NoServices, outline: opt.Outline, active: how.active}
 	if opt.ShareChecks && !opt.NoServices {

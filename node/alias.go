@@ -85,6 +85,7 @@ const (
 	EventClusterUpgrading   = event.EventClusterUpgrading
 	EventConfigApplied      = event.EventConfigApplied
 	EventConfigFailed       = event.EventConfigFailed
+	EventConfigSkipped      = event.EventConfigSkipped
 	EventConfigRenamed      = event.EventConfigRenamed
 	EventFileValue          = event.EventFileValue
 	EventFlowsBehind        = event.EventFlowsBehind

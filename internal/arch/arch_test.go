@@ -65,7 +65,7 @@ var layer = map[string][]string{
 		"node/host/netns", "node/host/notify", "node/host/numbers", "node/host/proc",
 		"node/host/rtnetlink", "node/host/supervisor", "node/netstate", "vrrp"},
 	"node/host/clock":       {"internal/pulse"},
-	"node/host/conffile":    {"internal/userfile", "internal/textfile", "checker/probe", "config", "node/host/supervisor"},
+	"node/host/conffile":    {"internal/dropin", "internal/userfile", "internal/textfile", "checker/probe", "config", "node/host/supervisor"},
 	"node/host/frame":       {"node/host/internal/neigh", "internal/nowait", "node/host/clock", "node/host/rtnetlink", "node", "config", "vrrp"},
 	"node/host/generations": {"internal/durable", "internal/scriptpolicy", "cluster", "config", "node", "node/host/statedir"},
 	"internal/scriptpolicy": {"checker", "internal/userfile", "config", "internal/nowait", "internal/textfile", "node"},

@@ -102,6 +102,7 @@ var table = []Spec{
 		[]Code{"config.behind"}},
 	{"config.none", Remark, NoImpact, 0, "nothing has been pushed yet", nil},
 	{"config.provisional", Remark, NoImpact, 0, "the active generation can still be rolled back", nil},
+	{"config.skipped", Warning, Management, notifies, "an invalid line of the configuration is skipped", nil},
 	{"flows.behind", Warning, Redundancy, notifies, "connection sync is behind", nil},
 	{"flows.crowded", Remark, NoImpact, 0, "the IPVS connection table is too small", nil},
 	{"flows.unsynced", Warning, Redundancy, notifies, "some connections are not synced", nil},

@@ -40,7 +40,7 @@ var Features = []*Feature{
 	{Name: "snmp-rfc", Why: "only KEEPALIVED-MIB is served; use enable_snmp_vrrp"},
 	{Name: "snmp-age", Never: true, Why: "the SNMP cache time for service statistics is fixed at 5 seconds"},
 	{Name: "snmp-name", Why: "SNMP identifies virtual and real servers by address, not by snmp_name"},
-	{Name: "dbus", Never: true, Why: "there is no D-Bus interface; use clusterd's API"},
+	{Name: "dbus", Never: true, Why: "D-Bus is not supported; use clusterd's API"},
 	{Name: "lvs-flush", Never: true, Why: "quorate updates its IPVS services in place, so it does not " +
 		"flush the table"},
 	{Name: "fast-recovery", Never: true, Why: "a check always fetches all of its URLs, with no delay between them"},

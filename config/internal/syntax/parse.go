@@ -13,6 +13,8 @@ type Input struct {
 	ConfigID string // compared with @NAME conditions
 	Schema   *schema.Schema
 	Sink     *diag.Sink
+	// Lines, if set, are what Parse reads in place of the main file.
+	Lines []Line
 }
 
 // Options adjusts Parse. The zero value parses everything.
@@ -46,7 +48,12 @@ func Parse(in Input, opt Options, each func(*Stmt)) Result {
 	r.tree = &builder{sink: in.Sink, schema: in.Schema, done: each, surplus: r.surplus,
 		stack: []level{{s: &Stmt{}, in: in.Schema.Root}}}
 	r.out, r.deferChecks = r.tree, opt.Cache != nil && opt.Cache.Expected() != Digest{}
-	r.readMain(in.Main)
+	if in.Lines != nil {
+		r.frames = []*frame{{file: in.Main, body: in.Lines}}
+		r.run()
+	} else {
+		r.readMain(in.Main)
+	}
 	if !r.stopped { // otherwise the input is cut off, and more diagnostics would mislead
 		r.tree.finish()
 	}

@@ -20,6 +20,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/internal/dropin"
 	"quorate/internal/textfile"
 	"quorate/node/host/supervisor"
 )
@@ -60,13 +61,17 @@ func Running(runDir string, pid int, path string) (main string, files config.Fil
 // it is called, but for the first reading of a worker that inherits. Its findings go to the log
 // called findings, a line for each; errors make the reading fail. A file that had something in it
 // and is empty now is being written by somebody, and no wish to give up every address: that is an
-// error as well.
+// error as well. Under the name keepalived, the lines that keepalived skips are no errors.
 func Load(path string, opt config.Options, kept Kept, log,
 	findings *slog.Logger) func() (*config.Config, int64, error) {
 	full := false
 	opt.Memo = &config.Memo{}
+	read, asKeepalived := config.Parse, dropin.Current().AsKeepalived()
+	if asKeepalived {
+		read = config.ParseAsKeepalived
+	}
 	parse := func(src config.Source) (*config.Config, config.Diagnostics, error) {
-		cfg, found := config.Parse(path, src, opt)
+		cfg, found := read(path, src, opt)
 		if found.HasErrors() {
 			return nil, found, fmt.Errorf("%s is refused: %s", path, found.Errors())
 		}
@@ -98,15 +103,23 @@ func Load(path string, opt config.Options, kept Kept, log,
 			before = nil
 		}
 		files := config.Files{}
-		cfg, found, err := parse(recorder{Source{}, files})
-		if decoded := decode(files); err == nil || full || maps.Equal(decoded, files) {
+		src := config.Source(recorder{Source{}, files})
+		if asKeepalived {
+			src = verbatim{recorder{Source{}, files}}
+		}
+		cfg, found, err := parse(src)
+		switch decoded := decode(files); {
+		case asKeepalived: // keep the lone CRs, so that the next worker reads the same
+		case err == nil || full || maps.Equal(decoded, files):
 			files = decoded
-		} else if old, _, oldErr := parse(remembered{files}); oldErr == nil {
-			// keepalived starts with this file, because it takes a lone CR for white space.
-			log.Error("the configuration file contains stray carriage returns (CR); like keepalived, "+
-				"clusterd read them as spaces", "error", found.Errors(),
-				"remedy", "convert the line endings with clusterctl fmt -w FILE, then fix the errors and reload")
-			cfg, err = old, nil
+		default:
+			if old, _, oldErr := parse(remembered{files}); oldErr == nil {
+				// keepalived starts with this file, because it takes a lone CR for white space.
+				log.Error("the configuration file contains stray carriage returns (CR); like keepalived, "+
+					"clusterd read them as spaces", "error", found.Errors(),
+					"remedy", "convert the line endings with clusterctl fmt -w FILE, then fix the errors and reload")
+				cfg, err = old, nil
+			}
 		}
 		if err == nil {
 			bad := append(probe.JudgePatterns(cfg), probe.JudgeSSL(cfg.UsedSSL())...)
@@ -135,7 +148,7 @@ func Load(path string, opt config.Options, kept Kept, log,
 		}
 		if err != nil {
 			cfg := goOn()
-			if cfg == nil && !full && found.HasErrors() { // somebody tries his old file
+			if cfg == nil && !full && found.HasErrors() && !asKeepalived { // somebody tries his old file
 				err = fmt.Errorf("%w. keepalived skips most invalid lines, but clusterd does not. To "+
 					"write a copy of the file without such lines, run clusterctl import %s --out NEW",
 					err, shellescape.Quote(cmp.Or(opt.ConfigID, "d1")+"="+path))
@@ -170,6 +183,11 @@ func (r recorder) ReadFile(path string) ([]byte, error) {
 	}
 	return text, err
 }
+
+// verbatim is a recorder in whose files a lone CR is white space, as in keepalived.
+type verbatim struct{ recorder }
+
+func (verbatim) Stored() {}
 
 // remembered is what was noted, with the environment of this process.
 type remembered struct{ config.Files }

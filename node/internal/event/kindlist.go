@@ -31,6 +31,7 @@ func Kinds() []EventKind {
 		"config.applied",
 		"config.failed",
 		"config.renamed",
+		"config.skipped",
 		"file.value",
 		"flows.behind",
 		"flows.caught",

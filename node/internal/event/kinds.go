@@ -72,6 +72,8 @@ const (
 	EventConfigFailed EventKind = "config.failed"
 	// A new configuration renamed an instance.
 	EventConfigRenamed EventKind = "config.renamed"
+	// A daemon that runs under the name keepalived skipped an invalid line of its configuration.
+	EventConfigSkipped EventKind = "config.skipped"
 	// The value of a vrrp_track_file changed.
 	EventFileValue EventKind = "file.value"
 	// Connection sync is behind: some connections would break if this director took over.

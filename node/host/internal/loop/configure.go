@@ -46,6 +46,7 @@ func (l *Loop) begin() error {
 func (l *Loop) use(c node.Configure) {
 	cfg, gen := c.Config, c.Generation
 	l.report.DropOutdated(cfg)
+	l.report.SetSkipped(cfg.Skipped())
 	l.handler.Configure(cfg)
 	l.current, l.generation = cfg, gen
 	l.Step(c)
