@@ -45,6 +45,23 @@ func (cfg *Config) Programs() []Program {
 	return p.list
 }
 
+// TrackedScripts returns the vrrp_script blocks that an instance or a sync group tracks. No others are run.
+func (cfg *Config) TrackedScripts() []*Script {
+	tracked := map[string]bool{}
+	for _, i := range cfg.Instances {
+		for _, t := range i.TrackScripts {
+			tracked[t.Name] = true
+		}
+	}
+	for _, g := range cfg.SyncGroups {
+		for _, t := range g.TrackScripts {
+			tracked[t.Name] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(cfg.Scripts),
+		func(s *Script) bool { return !tracked[s.Name] || len(s.Command.Argv) == 0 })
+}
+
 // Pattern is a regex of a url, with its options.
 type Pattern struct {
 	Value[string]

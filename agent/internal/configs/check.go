@@ -17,6 +17,7 @@ import (
 	"quorate/node"
 	"quorate/node/host/generations"
 	"quorate/node/host/judge"
+	"quorate/node/host/stopscan"
 	"quorate/vrrp"
 )
 
@@ -119,6 +120,9 @@ func (s *Service) checkHost(cfg *config.Config, ifs map[string][]netip.Prefix) (
 	found = s.Workers.Lacking(cfg)
 	// clusterd -t reports this one; repeating it on every push would be noise.
 	found = slices.DeleteFunc(found, func(d config.Diagnostic) bool { return d.Code == judge.CodeNoSecurity })
+	if judge.StopWorks(s.Self.Gens) {
+		found = slices.DeleteFunc(found, func(d config.Diagnostic) bool { return d.Code == stopscan.Code })
+	}
 	if keys, err := s.Self.Gens.AdvertKeys(); cfg.SignsForCluster() && (err != nil || keys.Number == 0) {
 		found = append(found, noKeys(cfg))
 	}

@@ -185,7 +185,7 @@ var advice = []string{
 	"first-address", "bgp-connections", "bgp-untracked",
 	"include-no-match", "interface-without-address", "mixed-families", "no-check", "no-check-source",
 	"no-effect", "no-effect-yet", "nopreempt-weight", "own-address", "quorum-without-sorry",
-	"readable-secret", "same-destination",
+	"readable-secret", "same-destination", "script-stops-keepalived",
 	"server-is-service", "server-is-vip", "short-advert-int", "short-check-timer", "surplus-words", "unsafe-argument",
 	"weight-too-large", "weight-too-small",
 	"mixed-line-ends", CodeComment, CodeEmpty, CodeInvisible, CodeLookalike, CodeNotUTF8, CodeQuotes, CodeSemicolon,

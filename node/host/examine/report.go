@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/dropin"
 	"quorate/node/doctor"
 	"quorate/node/host/generations"
 	"quorate/node/host/judge"
 	"quorate/node/host/rtnetlink"
 	"quorate/node/host/statedir"
+	"quorate/node/host/stopscan"
 )
 
 // ListenFor is how long to listen to other routers: three adverts, usually.
@@ -70,8 +72,10 @@ func lacking(cfg *config.Config, gens *generations.Dir, name string) (out []doct
 	if gens != nil {
 		found = append(judge.Networks(cfg, have, name), judge.Lacking(judge.ErrandsOf(cfg), gens.Policy, name)...)
 	}
+	// doctor may run outside the daemon, which then tells by its note that it is called keepalived.
+	stopWorks := judge.StopWorks(gens) || gens == nil && len(dropin.List(dropin.RunRoot)) > 0
 	for _, d := range found {
-		if d.Severity == config.Info || d.Code == judge.CodeNoSecurity ||
+		if d.Severity == config.Info || d.Code == judge.CodeNoSecurity || d.Code == stopscan.Code && stopWorks ||
 			slices.ContainsFunc(out, func(f doctor.Finding) bool { return f.Found == d.Message }) {
 			continue
 		}

@@ -27,17 +27,20 @@ type Errands struct {
 	SSL        *config.TLSFiles
 	KeyFiles   []config.Value[string] // of auth_hmac
 	SSLUsed    bool                   // by an SSL_GET
+	Tracked    []*config.Script
 }
 
 // ErrandsOf gathers those of a configuration.
 func ErrandsOf(cfg *config.Config) Errands {
-	return Errands{cfg.Global, cfg.Programs(), cfg.TrackFiles, cfg.SSL, cfg.KeyFiles(), cfg.UsedSSL() != nil}
+	return Errands{cfg.Global, cfg.Programs(), cfg.TrackFiles, cfg.SSL, cfg.KeyFiles(), cfg.UsedSSL() != nil,
+		cfg.TrackedScripts()}
 }
 
 // Check refuses what no configuration has.
 func (e *Errands) Check() error {
 	if slices.ContainsFunc(e.Programs, func(p config.Program) bool { return len(p.Argv) == 0 }) ||
-		slices.Contains(e.TrackFiles, nil) {
+		slices.Contains(e.TrackFiles, nil) ||
+		slices.ContainsFunc(e.Tracked, func(s *config.Script) bool { return s == nil || len(s.Command.Argv) == 0 }) {
 		return errors.New("internal error: a query between workers contains an empty program or file name")
 	}
 	return nil
@@ -54,7 +57,7 @@ func Lacking(e Errands, p *scriptpolicy.Policy, node string) config.Diagnostics 
 	e.Programs = slices.DeleteFunc(slices.Clone(e.Programs), func(c config.Program) bool { return at[c.Pos] })
 	e.KeyFiles = slices.DeleteFunc(slices.Clone(e.KeyFiles),
 		func(f config.Value[string]) bool { return at[f.Pos] })
-	found := slices.Concat(programs(e, node), forbidden, firewall(e, node), keys(e, node))
+	found := slices.Concat(programs(e, node), stops(e, p), forbidden, firewall(e, node), keys(e, node))
 	if e.SSL != nil && e.SSLUsed && !at[e.SSL.Certificate.Pos] && !at[e.SSL.Key.Pos] {
 		files := *e.SSL
 		files.CA = config.Value[string]{} // the policy may forbid it, and it causes no finding

@@ -21,10 +21,11 @@ const AnyDirector = "the director"
 // addresses, programs that can be run; and what the health checks cannot do. have is what rtnetlink
 // finds, node the name that findings are about.
 func All(cfg *config.Config, have map[string][]netip.Prefix, node string) config.Diagnostics {
-	return slices.Concat(Networks(cfg, have, node), programs(ErrandsOf(cfg), node), probe.JudgeSSL(cfg.UsedSSL()))
+	e := ErrandsOf(cfg)
+	return slices.Concat(Networks(cfg, have, node), programs(e, node), stops(e, nil), probe.JudgeSSL(cfg.UsedSSL()))
 }
 
-// Parts is All without what depends on interfaces.
+// Parts is All without what depends on interfaces or on how the daemon is started.
 func Parts(cfg *config.Config, node string) config.Diagnostics {
 	return slices.Concat(probe.JudgePatterns(cfg), programs(ErrandsOf(cfg), node), probe.JudgeSSL(cfg.UsedSSL()))
 }

@@ -182,6 +182,8 @@ const (
 	EventScriptDisabled EventKind = "script.disabled"
 	// A vrrp_script is failing.
 	EventScriptDown EventKind = "script.down"
+	// A tracked vrrp_script has a command that stops keepalived but not clusterd.
+	EventScriptStopsKeepalived EventKind = "script.stops-keepalived"
 	// A vrrp_script is succeeding.
 	EventScriptUp EventKind = "script.up"
 	// An operator drained a real server. It receives no new connections.

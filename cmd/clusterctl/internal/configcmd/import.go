@@ -18,6 +18,7 @@ import (
 	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
 	"quorate/internal/console"
+	"quorate/node/host/stopscan"
 )
 
 func Import(c *cli.Session) *cobra.Command {
@@ -82,6 +83,8 @@ full-width braces) is refused.`,
 				input.ShowDiagnostics(c.Err, ds, src)
 				return console.ExitCode(api.CodeInvalid.ExitCode())
 			}
+			ds = append(ds, stopsKeepalived(merged, text, nodes, mains)...)
+			ds.Sort()
 			var faulty error
 			if ds.HasErrors() {
 				faulty = console.ExitCode(api.CodeInvalid.ExitCode())
@@ -127,6 +130,25 @@ full-width braces) is refused.`,
 	return cmd
 }
 
+// stopsKeepalived warns of the tracked scripts that stop keepalived, as far as they were copied.
+func stopsKeepalived(merged, text string, nodes []string, mains map[string]string) (out config.Diagnostics) {
+	if !strings.Contains(text, "vrrp_script") {
+		return nil
+	}
+	for _, node := range nodes {
+		cfg, _ := config.Parse(merged, config.Files{merged: text}, config.Options{ConfigID: node, Outline: true})
+		for _, s := range stopscan.Find(cfg.TrackedScripts(), directorCopy{main: mains[node]}.locate) {
+			d := s.Diagnostic()
+			at := slices.IndexFunc(out, func(o config.Diagnostic) bool { return o.Pos == d.Pos && o.Message == d.Message })
+			if at < 0 {
+				at, out = len(out), append(out, d)
+			}
+			out[at].Nodes = append(out[at].Nodes, node)
+		}
+	}
+	return out
+}
+
 // configDir is where keepalived.conf is on a director.
 const configDir = "/etc/keepalived"
 
@@ -148,6 +170,18 @@ type directorCopy struct {
 	main     string
 }
 
+// locate returns the place in the copy for an absolute path on the director, or "" if there is none.
+func (t directorCopy) locate(path string) string {
+	dir, err := filepath.Abs(filepath.Dir(t.main))
+	if root, whole := strings.CutSuffix(dir, configDir); whole && err == nil {
+		return root + path
+	}
+	if beside, home := strings.CutPrefix(path, configDir+"/"); home {
+		return filepath.Join(filepath.Dir(t.main), beside)
+	}
+	return ""
+}
+
 // Glob finds the copies of the files that a pattern matches on the director.
 func (t directorCopy) Glob(pattern string) ([]string, error) {
 	abs, err := filepath.Abs(t.main)
@@ -155,17 +189,13 @@ func (t directorCopy) Glob(pattern string) ([]string, error) {
 		return nil, err
 	}
 	dir := filepath.Dir(abs)
-	root, whole := strings.CutSuffix(dir, configDir)
-	beside, home := strings.CutPrefix(pattern, configDir+"/")
 	at := pattern
-	switch {
-	case whole && root == "": // the director is this host
+	switch copied := t.locate(pattern); {
+	case dir == configDir: // the director is this host
 		return t.Disk.Glob(pattern)
 	case !filepath.IsAbs(pattern), strings.HasPrefix(pattern, dir+"/"):
-	case whole:
-		at = root + pattern
-	case home:
-		at = filepath.Join(filepath.Dir(t.main), beside)
+	case copied != "":
+		at = copied
 	default:
 		return nil, config.NotHere{
 			Why: fmt.Sprintf("is outside %s, so it is missing from the copy of %s's files", configDir,

@@ -76,6 +76,7 @@ type worker struct {
 
 	bfd       *bfd.Sessions
 	trackers  loop.Task
+	stoppers  stoppers
 	files     loop.TrackFiles
 	notifiers *loop.Notifiers
 	snmp      loop.SNMP
@@ -247,6 +248,7 @@ func (w *worker) Configure(c *config.Config) {
 	w.vips.Store(frame.VirtualAddresses(c)) // before BFD chooses its source address
 	w.bfd.ConfigureBGP(c.Cluster.BGP)
 	w.poller.Configure(c)
+	w.watchStoppers(c)
 	w.loop.AdaptTimers(c)
 	w.fence.Configure(c, w.cfg.Clustered())
 	w.install.Pace(neigh.PacesOf(c))
@@ -280,8 +282,10 @@ func (w *worker) Status() supervisor.Status {
 		Spare: w.fence.Margin(), Keys: w.machine.KeysStep()}
 }
 
-// Conditions returns the machine's conditions.
-func (w *worker) Conditions(now time.Duration) []node.Condition { return w.machine.Conditions(now) }
+// Conditions returns the conditions of the machine and of the tracked scripts.
+func (w *worker) Conditions(now time.Duration) []node.Condition {
+	return append(w.machine.Conditions(now), w.stoppers.conditions...)
+}
 
 // Stopping prepares for the machine's shutdown.
 func (w *worker) Stopping() { w.fence.Stopping() }
@@ -316,6 +320,7 @@ func (w *worker) Housekeep() {
 	w.peers.requestLeases()
 	w.sync.Housekeep()
 	w.checkSysctls()
+	w.judgeStoppers()
 	if len(w.vmacs.failed) > 0 {
 		w.install.VMACs(w.vmacs.list)
 	}

@@ -1,0 +1,52 @@
+package vrrpworker
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"quorate/config"
+	"quorate/internal/dropin"
+	"quorate/internal/problem"
+	"quorate/node/host/generations"
+	"quorate/node/host/hosttest"
+	"quorate/node/host/judge"
+)
+
+func TestScriptThatStopsKeepalived(t *testing.T) {
+	dir := t.TempDir()
+	script := filepath.Join(dir, "check")
+	hosttest.Must(t, os.WriteFile(script, []byte("#!/bin/sh\nsystemctl stop keepalived\n"), 0o755))
+	cfg, _ := config.Parse("k", config.Files{"k": "vrrp_script tracked {\nscript " + script + "\n}\n" +
+		"vrrp_script idle {\nscript " + script + "\n}\nvrrp_instance VI {\ntrack_script {\ntracked\n}\n}\n"}, config.Options{})
+	warnings := func() (n int) {
+		for _, d := range judge.Lacking(judge.ErrandsOf(cfg), nil, "d1") {
+			if strings.Contains(d.Message, script+":2 ") && d.Severity == config.Warning && d.Advice() {
+				n++
+			}
+		}
+		return n
+	}
+	if n := warnings(); n != 1 {
+		t.Errorf("a push gets %d warnings, want 1", n)
+	}
+
+	w := &worker{}
+	w.cfg.Generations = &generations.Dir{Path: filepath.Join(dir, "generations")}
+	w.stoppers.found = judge.Stops(judge.ErrandsOf(cfg), nil)
+	w.judgeStoppers()
+	if c := w.stoppers.conditions; len(c) != 1 || c[0].Subject != "tracked" || c[0].Remark ||
+		problem.Lookup(problem.Code(c[0].Kind)).RollsBack() {
+		t.Fatalf("conditions: %+v", c)
+	}
+
+	hosttest.Must(t, dropin.Follow(dir, dropin.PIDFile))
+	if w.judgeStoppers(); len(w.stoppers.conditions) != 0 {
+		t.Errorf("a member that follows keepalived reports %+v", w.stoppers.conditions)
+	}
+	t.Setenv("QUORATE_KEEPALIVED", dropin.DefaultID)
+	if warnings() != 0 {
+		t.Error("a daemon that is called keepalived warns")
+	}
+}
