@@ -35,7 +35,7 @@ func NewNotifiers(l *Loop) *Notifiers {
 			"script", script, "error", cause)
 	}
 	o.Scripts.Told = func(n notify.Notified) { l.Do(func() { l.report.ScriptResult(n) }) }
-	o.fifos = &notify.Fifos{Trouble: l.report.SetError, Policy: l.cfg.Policy(), Start: o.Scripts.Start}
+	o.fifos = &notify.Fifos{Trouble: l.report.SetError, Policy: l.cfg.Policy(), Start: o.Scripts.Start, Do: l.Do}
 	o.mailer = notify.NewMailer(l.cfg.Log, func(err error) { l.Do(func() { l.report.MailResult(err) }) })
 	return o
 }
@@ -67,6 +67,7 @@ func (o *Notifiers) Notify(n node.Notify) {
 
 // Close gives scripts and mail a moment to finish.
 func (o *Notifiers) Close() {
+	o.fifos.Flush()
 	o.Scripts.Close()
 	o.fifos.Close()
 	o.mailer.Close(mailGrace)
