@@ -3,6 +3,7 @@ package loop
 import (
 	"context"
 	"os"
+	"time"
 
 	"quorate/node"
 	"quorate/node/host/evidence"
@@ -17,7 +18,7 @@ func (l *Loop) listen(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		case os.Getppid() != parent:
+		case err != nil && orphaned(parent), os.Getppid() != parent:
 			l.cfg.Log.Warn("the clusterd supervisor has died, so this worker is exiting", "error", err, "remedy",
 				"run systemctl start clusterd. To see whether the kernel killed the supervisor, run "+
 					"journalctl -k | grep -i 'out of memory'")
@@ -27,13 +28,23 @@ func (l *Loop) listen(ctx context.Context) {
 			// process.
 			l.cfg.Log.Warn("lost the connection to the cluster worker; this worker keeps running",
 				"error", err, "remedy", "run clusterd --upgrade, which restarts the workers and keeps the "+
-					"VIPs up. Also check whether the host is compromised, because this connection "+
-					"normally stays open even if the cluster worker crashes")
+					"VIPs up")
 			return
 		default:
 			l.Receive(m)
 		}
 	}
+}
+
+// orphaned reports whether the supervisor has died. The kernel closes a dying process's sockets before it gives
+// the children a new parent, so the answer can take a moment.
+func orphaned(parent int) bool {
+	for end := time.Now().Add(time.Second); os.Getppid() == parent; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			return false
+		}
+	}
+	return true
 }
 
 // Hello is passed to Handler.Input when the cluster worker has restarted.
