@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"quorate/config"
 	"quorate/node"
@@ -27,6 +26,8 @@ const (
 	Data       // keepalived.data: what runs, for people
 	Stats      // keepalived.stats: counters
 	JSON       // keepalived.json: both, in the schema of keepalived 2.2.7; passwords are masked
+	// StatsClear is Stats, after which dumps and SNMP count from zero (SIGRTMAX-1).
+	StatsClear
 )
 
 // String is the name of the file.
@@ -34,7 +35,7 @@ func (d Dump) String() string {
 	switch d {
 	case Data:
 		return "keepalived.data"
-	case Stats:
+	case Stats, StatsClear:
 		return "keepalived.stats"
 	case JSON:
 		return "keepalived.json"
@@ -143,7 +144,7 @@ func dataOf(d node.Detail) dataJSON {
 		AdverInt: c.AdvertInt.V.Seconds(), MasterAdverInt: d.MasterInterval.Seconds(),
 		MasterPriority: int(d.MasterPriority), Accept: bit[c.Accept.V], NoPreempt: c.NoPreempt.V,
 		PreemptDelay: c.PreemptDelay.V.Seconds(), State: stateNumber(d.Status.State),
-		WantState: stateNumber(d.Status.State), Version: c.Version.V,
+		WantState: stateNumber(wantState(d)), Version: c.Version.V,
 		SMTPAlert: c.SMTPAlert.V, NotifyDeleted: c.NotifyDeleted != nil,
 		ScriptMaster: quoted(c.NotifyMaster), ScriptBackup: quoted(c.NotifyBackup),
 		ScriptFault: quoted(c.NotifyFault), ScriptStop: quoted(c.NotifyStop), Script: quoted(c.Notify),
@@ -194,28 +195,42 @@ func addressLines(d node.Detail, list []config.Address, first int) []string {
 	return out
 }
 
-// Render makes the text of a dump.
+// Snapshot is the state from which dumps are made.
+type Snapshot struct {
+	Config    *config.Config // nil leaves out everything but the instances
+	Instances []node.Detail
+	Trackers  []node.TrackerStatus
+	Heard     []node.HeardRouter
+}
+
+// Render makes the text of a dump that has only instances and routers.
 func (k Dump) Render(list []node.Detail, heard []node.HeardRouter) ([]byte, error) {
+	return Snapshot{Instances: list, Heard: heard}.Render(k)
+}
+
+// Write writes a dump that has only instances and routers.
+func (k Dump) Write(dir string, list []node.Detail, heard []node.HeardRouter) (string, error) {
+	return Snapshot{Instances: list, Heard: heard}.Write(k, dir)
+}
+
+// Render makes the text of a dump.
+func (s Snapshot) Render(k Dump) ([]byte, error) {
+	var b strings.Builder
 	switch k {
 	case JSON:
-		out := make([]instanceJSON, 0, len(list))
-		for _, d := range list {
+		out := make([]instanceJSON, 0, len(s.Instances))
+		for _, d := range s.Instances {
 			out = append(out, instanceJSON{dataOf(d), statsOf(d.Counters)})
 		}
 		return json.Marshal(out)
-	case Stats:
-		var b strings.Builder
-		for _, d := range list {
+	case Stats, StatsClear:
+		for _, d := range s.Instances {
 			writeStats(&b, d.Status.Name, statsOf(d.Counters))
 		}
-		return []byte(b.String()), nil
+	default:
+		s.writeData(&b)
+		writeHeard(&b, s.Instances, s.Heard)
 	}
-	var b strings.Builder
-	b.WriteString("------< VRRP Topology >------\n")
-	for _, d := range list {
-		writeData(&b, d)
-	}
-	writeHeard(&b, list, heard)
 	return []byte(b.String()), nil
 }
 
@@ -226,57 +241,6 @@ func writeStats(b *strings.Builder, name string, s statsJSON) {
 		name, s.Received, s.Sent, s.BecomeMaster, s.ReleaseMaster, s.Length, s.TTL, s.Type, s.Interval,
 		s.AddrList,
 		s.AuthType, s.AuthMismatch, s.AuthFailure, s.ZeroReceived, s.ZeroSent)
-}
-
-func writeData(b *strings.Builder, d node.Detail) {
-	o := dataOf(d)
-	line := func(format string, args ...any) { fmt.Fprintf(b, "   "+format+"\n", args...) }
-	fmt.Fprintf(b, " VRRP Instance = %s\n", o.Name)
-	line("VRRP Version = %d", o.Version)
-	if d.Group != "" {
-		line("Sync group = %s", d.Group)
-	}
-	line("State = %s", d.Status.State)
-	line("Reason = %s", strings.TrimSpace(d.Status.Reason+" "+d.Status.Detail))
-	for _, f := range d.Faults {
-		line("Fault = %s: %s", f.Reason, f.Detail)
-	}
-	line("Last transition = %.6f (%s)", o.LastTransition,
-		clock.Wall(d.Changed).Format("Mon Jan _2 15:04:05.000000 2006"))
-	line("Master down timer = %d usecs", d.MasterDown.Microseconds())
-	if o.VMAC != "" {
-		line("Use VMAC, i/f name %s, xmit_base = %t", o.VMAC, d.Config.VMACXmitBase.V)
-	}
-	line("Interface = %s", o.Interface)
-	line("Virtual Router ID = %d", o.VRID)
-	line("Priority = %d", o.BasePriority)
-	line("Effective priority = %d", o.EffectivePriority)
-	if d.Status.Master.IsValid() {
-		line("Master router = %s", d.Status.Master)
-	}
-	if d.MasterPriority > 0 {
-		line("Master priority = %d", d.MasterPriority)
-	}
-	if o.Version == 3 {
-		line("Master advert int = %.2f sec", d.MasterInterval.Seconds())
-	}
-	line("Advert interval = %v", time.Duration(o.AdverInt*float64(time.Second)))
-	line("Preempt = %s", map[bool]string{true: "disabled", false: "enabled"}[o.NoPreempt])
-	if o.AuthType > 0 {
-		line("Authentication type = %s", d.Config.AuthType.V)
-	}
-	for _, l := range []struct {
-		name string
-		list []string
-	}{{"Virtual IP", o.VIPs}, {"Virtual IP Excluded", o.EVIPs}, {"Virtual Routes", o.VRoutes},
-		{"Virtual Rules", o.VRules}, {"Tracked interfaces", o.TrackIfaces}, {"Tracked scripts", o.TrackScripts}} {
-		if len(l.list) > 0 {
-			line("%s (%d):", l.name, len(l.list))
-			for _, v := range l.list {
-				line("  %s", v)
-			}
-		}
-	}
 }
 
 // writeHeard lists who else sends adverts, which a director without a cluster has nowhere else to
@@ -315,8 +279,8 @@ func writeHeard(b *strings.Builder, ours []node.Detail, heard []node.HeardRouter
 
 // Write puts a dump where keepalived does: into TMPDIR or /tmp. It replaces the file as a whole,
 // and a link that somebody put there is not followed.
-func (k Dump) Write(dir string, list []node.Detail, heard []node.HeardRouter) (string, error) {
-	b, err := k.Render(list, heard)
+func (s Snapshot) Write(k Dump, dir string) (string, error) {
+	b, err := s.Render(k)
 	if err != nil {
 		return "", err
 	}
@@ -327,10 +291,11 @@ func (k Dump) Write(dir string, list []node.Detail, heard []node.HeardRouter) (s
 	path := filepath.Join(dir, k.String())
 	_, err = f.Write(append(b, '\n'))
 	// Readable for monitoring, like keepalived's file. It contains no secrets.
-	if err = cmp.Or(err, f.Chmod(0o644), f.Close()); err == nil {
+	if err = cmp.Or(err, f.Chmod(0o644)); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
-	if err != nil {
+	// Readers wait for IN_CLOSE_WRITE, which carries the name that the file has when it is closed.
+	if err = cmp.Or(err, f.Close()); err != nil {
 		_ = os.Remove(f.Name())
 		return "", err
 	}

@@ -16,6 +16,15 @@ type defaults struct {
 	reverse bool
 }
 
+// with returns what applies to a track line.
+func (d defaults) with(l config.Track) defaults {
+	if l.Weight.Set {
+		d.weight = l.Weight.V
+	}
+	d.reverse = l.Reverse || d.reverse && !l.NoReverse
+	return d
+}
+
 // trackers are the tables of what instances track, and those of the lines that name it. As in
 // keepalived a thing that nobody tracks has no row.
 func (t *table) trackers(c *config.Config, all []node.TrackerStatus) {
@@ -83,13 +92,8 @@ func (t *table) trackers(c *config.Config, all []node.TrackerStatus) {
 				at := func(column uint32) agentx.OID {
 					return MIBVRRP.Under(lines.table, 1, column, uint32(k+1), uint32(n+1))
 				}
-				d := lines.of[l.Name]
-				if l.Weight.Set {
-					d.weight = l.Weight.V
-				}
-				d.reverse = l.Reverse || d.reverse && !l.NoReverse
 				t.text(at(2), l.Name)
-				t.weight(at(3), at(4), d)
+				t.weight(at(3), at(4), lines.of[l.Name].with(l))
 			}
 		}
 	}

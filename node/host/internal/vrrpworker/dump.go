@@ -6,8 +6,6 @@ import (
 	"os"
 	"strings"
 
-	"quorate/config"
-	"quorate/node"
 	"quorate/node/host/agentx"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/loop"
@@ -16,7 +14,7 @@ import (
 
 // logAll logs the state of every instance, for the -d flag.
 func (w *worker) logAll() {
-	text, _ := keepalived.Data.Render(w.machine.Details(), nil)
+	text, _ := w.snapshot().Render(keepalived.Data)
 	for line := range strings.Lines(string(text)) {
 		w.cfg.Log.Info(strings.TrimRight(line, "\n"))
 	}
@@ -33,34 +31,35 @@ func (w *worker) awaitDumps(ctx context.Context) {
 	}
 }
 
+func (w *worker) snapshot() keepalived.Snapshot {
+	return keepalived.Snapshot{Config: w.loop.Current(), Instances: w.cleared.Since(w.machine.Details()),
+		Trackers: w.machine.Trackers(), Heard: w.machine.Census(clock.Instant())}
+}
+
 // dump writes one of keepalived's dump files in the background.
 func (w *worker) dump(k keepalived.Dump) {
-	list, heard, log := w.machine.Details(), w.machine.Census(clock.Instant()), w.cfg.Log
+	state, log := w.snapshot(), w.cfg.Log
+	if k == keepalived.StatsClear {
+		w.cleared.Clear(w.machine.Details())
+	}
 	go func() {
-		path, err := k.Write(os.TempDir(), list, heard)
+		path, err := state.Write(k, os.TempDir())
 		if err != nil {
 			log.Warn("cannot write "+k.String(), "error", err)
 			return
 		}
 		log.Info(fmt.Sprintf("Printing VRRP %s for process(%d) on signal",
 			map[keepalived.Dump]string{keepalived.Data: "data", keepalived.Stats: "stats",
-				keepalived.JSON: "as json"}[k], os.Getpid()),
+				keepalived.StatsClear: "stats", keepalived.JSON: "as json"}[k], os.Getpid()),
 			"file", path)
 	}()
 }
 
 // mib returns the VRRP part of KEEPALIVED-MIB.
 func (w *worker) mib(ctx context.Context) []agentx.Var {
-	type known struct {
-		c        *config.Config
-		list     []node.Detail
-		trackers []node.TrackerStatus
-	}
-	k := loop.Call(ctx, w.loop, func() known {
-		return known{w.loop.Current(), w.machine.Details(), w.machine.Trackers()}
-	})
-	if k.c == nil {
+	s := loop.Call(ctx, w.loop, w.snapshot)
+	if s.Config == nil {
 		return nil
 	}
-	return keepalived.VRRPVars(k.c, k.list, k.trackers)
+	return keepalived.VRRPVars(s.Config, s.Instances, s.Trackers)
 }

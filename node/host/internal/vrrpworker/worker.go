@@ -80,6 +80,7 @@ type worker struct {
 	files     loop.TrackFiles
 	notifiers *loop.Notifiers
 	snmp      loop.SNMP
+	cleared   keepalived.Cleared
 }
 
 func newWorker(cfg Config) *worker {
