@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/node"
+	"quorate/node/host/internal/nft"
 )
 
 // vmacs makes virtual interfaces and removes them. It keeps no list: an alias says which are ours,
@@ -25,8 +26,8 @@ type vmacs struct {
 	made    []node.VMAC
 }
 
-// vmacAlias begins the alias (ip-link(8)) of what was made here.
-const vmacAlias = "quorate: vrrp_instance "
+// vmacAlias begins the alias (ip-link(8)) of the interfaces that this daemon made.
+func vmacAlias() string { return nft.OwnName("quorate") + ": vrrp_instance " }
 
 // vmacPatience is how long a new interface may take to be up, if its parent is.
 const vmacPatience = 500 * time.Millisecond
@@ -72,7 +73,7 @@ func removeLinks(list []netlink.Link, doomed func(*netlink.LinkAttrs) bool) erro
 	for _, l := range list {
 		a := l.Attrs()
 		groups[a.Group] = true
-		if strings.HasPrefix(a.Alias, vmacAlias) && doomed(a) {
+		if strings.HasPrefix(a.Alias, vmacAlias()) && doomed(a) {
 			gone = append(gone, l)
 		}
 	}
@@ -134,7 +135,7 @@ func makeVMAC(v node.VMAC, reports *reportFilters) error {
 	ours := false
 	if err == nil {
 		same := sameVMAC(is, v, parent.Attrs().Index)
-		switch ours = strings.HasPrefix(is.Attrs().Alias, vmacAlias); {
+		switch ours = strings.HasPrefix(is.Attrs().Alias, vmacAlias()); {
 		case same: // if not ours, it was made by hand, or by a worker that was killed at that instant
 		case !ours:
 			what := "not a macvlan with MAC address " + node.MAC(v.MAC)
@@ -173,7 +174,7 @@ func makeVMAC(v node.VMAC, reports *reportFilters) error {
 	if err == nil && !moved && ours && is.Attrs().RawFlags&unix.IFF_UP != 0 {
 		return nil
 	}
-	err = errors.Join(err, netlink.LinkSetAlias(is, vmacAlias+v.Instance), vmacSysctls(v), netlink.LinkSetUp(is))
+	err = errors.Join(err, netlink.LinkSetAlias(is, vmacAlias()+v.Instance), vmacSysctls(v), netlink.LinkSetUp(is))
 	if v.Addr.IsValid() {
 		a := &netlink.Addr{IPNet: &net.IPNet{IP: v.Addr.Addr().AsSlice(),
 			Mask: net.CIDRMask(v.Addr.Bits(), v.Addr.Addr().BitLen())}}

@@ -126,7 +126,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 		add(i.unenforcedLease(e))
 	}
 	out = append(out, e.lossyPaths()...)
-	if e.otherDaemon.name != "" {
+	if e.otherDaemon.name != "" && (e.idle || len(e.instances) > 0) {
 		out = append(out, e.coexistence())
 	}
 	if e.crashLoop.on {

@@ -25,6 +25,8 @@ type Host struct {
 	Condition func(key string, c node.Condition)
 	Idle      func() bool                // no address change is queued or under way
 	VIPs      func() map[netip.Addr]bool // all VIPs of the configuration
+	// Held returns the VIPs that this daemon holds, and whether it is the only VRRP daemon on this host.
+	Held func() (vips []netip.Addr, alone bool)
 }
 
 // Fencer implements node.ArmFence, node.Heartbeat and node.Fence. Its methods belong to the event
@@ -33,6 +35,7 @@ type Fencer struct {
 	host   Host
 	kernel *nft.Fence // nil: this process may not open its sockets
 	want   nft.FenceSpec
+	inUse  bool // Configure was called
 	needed bool // the configuration fences an instance
 	ipv6   bool // want has an IPv6 VIP
 	known  bool // the machine has said which VIPs it holds
@@ -46,6 +49,9 @@ type Fencer struct {
 
 	verifying bool
 	verifyAt  time.Duration
+
+	reclaiming bool
+	reclaimAt  time.Duration
 
 	lacks  bool      // the kernel refuses the tables
 	said   bool      // lacks, as the machine knows it
@@ -87,13 +93,13 @@ func (f *Fencer) Configure(c *config.Config, clustered bool) {
 	}
 	needed := slices.ContainsFunc(c.Instances, func(i *config.Instance) bool { return c.Cluster.Fences(i.Name) })
 	f.dirty = f.dirty || needed != f.needed || !reflect.DeepEqual(next, f.want)
-	f.want, f.needed = next, needed
+	f.want, f.needed, f.inUse = next, needed, true
 }
 
 // Arm sets the VIPs that are silenced if the daemon dies.
 func (f *Fencer) Arm(a node.ArmFence) {
 	f.want.VIPs, f.ipv6 = a.VIPs, slices.ContainsFunc(a.VIPs, netip.Addr.Is6)
-	f.known, f.dirty = true, true
+	f.known, f.dirty, f.reclaimAt = true, true, 0
 }
 
 // Heartbeat also reaches the tables of a previous worker, before this one has applied its own.
@@ -119,7 +125,7 @@ func (f *Fencer) check(err error) {
 // Sync starts a transaction if one is due. Except for leases it waits until the installer is idle: a
 // silenced VIP has to be removed from the host before it leaves the fence.
 func (f *Fencer) Sync() {
-	if !f.dirty || f.busy || f.kernel == nil || f.lacks && time.Since(f.failed) < fenceRetry {
+	if !f.inUse || !f.dirty || f.busy || f.kernel == nil || f.lacks && time.Since(f.failed) < fenceRetry {
 		return
 	}
 	if leases := len(f.want.Lifetimes) > 0 && !f.knowsLifetimes(); !leases && (!f.known || !f.host.Idle()) {
@@ -167,6 +173,7 @@ func (f *Fencer) work() {
 // done takes the result of a request. New tables are empty, so it repeats the control packets.
 func (f *Fencer) done(spec *nft.FenceSpec, err error) {
 	f.busy, f.applied = false, nil
+	f.reclaim()
 	if err != nil {
 		f.fail(err)
 		f.request(nil) // tables of a previous worker would get no heartbeat
@@ -179,8 +186,8 @@ func (f *Fencer) done(spec *nft.FenceSpec, err error) {
 	if f.gone {
 		f.gone = false
 		f.host.Report(node.Entry{Event: node.EventVRRPRepair, Warn: true, Repaired: "firewall",
-			Detail: "restored the nftables tables named " + nft.FenceTable + " after another program " +
-				"removed or replaced them"})
+			Detail: "restored the nftables tables named " + nft.OwnName(nft.FenceTable) + " after another " +
+				"program removed or replaced them"})
 	}
 	f.Heartbeat()
 	f.repeatLeases()

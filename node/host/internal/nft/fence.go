@@ -156,7 +156,7 @@ func Alive() (list []netip.Addr) {
 	}
 	for _, set := range []string{"alive4", "alive6"} {
 		found, _ := c.GetSetElements(&nftables.Set{Name: set,
-			Table: &nftables.Table{Name: FenceTable, Family: nftables.TableFamilyINet}})
+			Table: &nftables.Table{Name: OwnName(FenceTable), Family: nftables.TableFamilyINet}})
 		for _, e := range found {
 			if a, ok := netip.AddrFromSlice(e.Key); ok {
 				list = append(list, a)
@@ -186,7 +186,7 @@ func (f *Fence) sendARP(c command, a netip.Addr) error {
 	var frame [14 + arpLength]byte
 	copy(frame[12:], []byte{8, 6, 0, 1, 8, 0, 6, 4, controlOperation >> 8, controlOperation & 0xff})
 	copy(frame[14+arpSender.offset:], a.AsSlice())
-	binary.BigEndian.PutUint32(frame[14+arpTarget.offset:], uint32(c))
+	binary.BigEndian.PutUint32(frame[14+arpTarget.offset:], c.onWire())
 	if _, err := nowait.Write(f.arp, frame[:]); err != nil {
 		return fmt.Errorf("cannot update the nftables fence: sending on the loopback interface failed: %w", err)
 	}
@@ -200,12 +200,12 @@ func (f *Fence) sendIP(c command, a netip.Addr) error {
 	if a.Is4() {
 		p := [24]byte{0: 0x45, 8: 1, 9: controlProtocol, 16: 127, 19: 1}
 		copy(p[ip4Source.offset:], a.AsSlice())
-		binary.BigEndian.PutUint32(p[20:], uint32(c))
+		binary.BigEndian.PutUint32(p[20:], c.onWire())
 		err = nowait.SendIP(f.ip4, p[:], nil, localhost4, 0, 0)
 	} else {
 		p := [44]byte{0: 0x60, 5: 4, 6: controlProtocol, 7: 1, 39: 1}
 		copy(p[ip6Source.offset:], a.AsSlice())
-		binary.BigEndian.PutUint32(p[40:], uint32(c))
+		binary.BigEndian.PutUint32(p[40:], c.onWire())
 		err = nowait.SendIP(f.ip6, p[:], nil, netip.IPv6Loopback(), 0, 0)
 	}
 	switch {

@@ -18,7 +18,9 @@ type part struct {
 	name   string
 }
 
-func (p part) table() *nftables.Table { return &nftables.Table{Name: FenceTable, Family: p.family} }
+func (p part) table() *nftables.Table {
+	return &nftables.Table{Name: OwnName(FenceTable), Family: p.family}
+}
 
 // layout is what a transaction has installed.
 type layout struct {

@@ -24,6 +24,8 @@ import (
 // One table in the netdev family could see both ARP and IP, but its chain would name a device, and
 // a saved ruleset then fails to load at boot, before bonds and VLANs exist. The two tables share no
 // set, so an IPv4 VIP is announced to each of them: see neigh.Sender.AnnounceTakeover.
+//
+// A daemon that runs under the name keepalived has its own tables: see OwnName.
 const FenceTable = "quorate-fence"
 
 const (
@@ -83,7 +85,7 @@ func installFence(spec FenceSpec, d dialect, replace bool) (*layout, error) {
 	}
 	l := &layout{rules: map[part]int{}, elements: map[part]int{}}
 	for _, family := range fenceFamilies {
-		t := c.AddTable(&nftables.Table{Name: FenceTable, Family: family})
+		t := c.AddTable(&nftables.Table{Name: OwnName(FenceTable), Family: family})
 		if replace {
 			c.DelTable(t)
 			c.AddTable(t)
@@ -108,7 +110,7 @@ func RemoveFence() error {
 		return err
 	}
 	for _, family := range fenceFamilies {
-		c.DelTable(c.AddTable(&nftables.Table{Name: FenceTable, Family: family})) // it may not exist
+		c.DelTable(c.AddTable(&nftables.Table{Name: OwnName(FenceTable), Family: family})) // it may not exist
 	}
 	return c.Flush()
 }
@@ -239,7 +241,7 @@ func (b *fenceBuilder) on(match terms, at field, c command, actions ...terms) {
 }
 
 func isCommand(at field, c command) terms {
-	return equals(at, binary.BigEndian.AppendUint32(nil, uint32(c))...)
+	return equals(at, binary.BigEndian.AppendUint32(nil, c.onWire())...)
 }
 
 func (b *fenceBuilder) onHeartbeat(at field) {

@@ -36,7 +36,7 @@ type TableStyle struct {
 
 // TableStyleOf returns the configured style, which is never the zero value.
 func TableStyleOf(g config.Global) TableStyle {
-	s := TableStyle{Name: cmp.Or(g.Nftables.V, FirewallTable), priority: firewallPriority,
+	s := TableStyle{Name: cmp.Or(g.Nftables.V, OwnName(FirewallTable)), priority: firewallPriority,
 		counters: g.NftablesCounters.V}
 	if g.NftablesPriority.Set {
 		s.priority = g.NftablesPriority.V

@@ -23,7 +23,7 @@ func LiftOldFence() (lifted bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	chains = slices.DeleteFunc(chains, func(ch *nftables.Chain) bool { return ch.Table.Name != FenceTable })
+	chains = slices.DeleteFunc(chains, func(ch *nftables.Chain) bool { return ch.Table.Name != OwnName(FenceTable) })
 	if !slices.ContainsFunc(chains, func(ch *nftables.Chain) bool { return ch.Name == "beat" }) {
 		return false, nil // later releases call this chain "control"
 	}

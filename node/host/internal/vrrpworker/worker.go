@@ -68,6 +68,7 @@ type worker struct {
 	fence          *fencing.Fencer
 	checkpoint     *checkpoint.VIPs // nil without a run directory
 	sync           *syncdaemon.Manager
+	usesVRRP       bool // this daemon has or had instances
 
 	peers         peers
 	lookout       *lookout.Driver // nil without a cluster or the privilege
@@ -113,6 +114,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	w.fence = fencing.New(fencing.Host{Log: cfg.Log, Do: w.loop.Do, Report: w.report.Event,
 		Condition: w.report.SetCondition,
+		Held:      w.heldVIPs,
 		Idle:      func() bool { return w.install.Since()() },
 		VIPs:      func() map[netip.Addr]bool { return *w.vips.Load() }})
 	w.prime()
@@ -124,6 +126,16 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		go w.awaitDumps(ctx)
 	}
 	return w.loop.Run(ctx)
+}
+
+// heldVIPs implements fencing.Host.Held.
+func (w *worker) heldVIPs() (vips []netip.Addr, alone bool) {
+	for _, d := range w.machine.Details() {
+		for _, a := range d.Held {
+			vips = append(vips, a.Prefix.Addr())
+		}
+	}
+	return vips, w.others == ""
 }
 
 // give gives the machine an event before the loop runs. Its actions wait for the first step.
@@ -145,7 +157,7 @@ func (w *worker) recover() {
 					Detail: "clusterd was upgraded in place, and sent no adverts for at least " + gap.String()})
 			})
 		}
-		w.files.Adopted = true
+		w.files.Adopted, w.usesVRRP = true, true
 		found.Unfinished = notify.RecoverUnfinished(w.cfg.RunDir)
 	}
 	w.give(found)
@@ -251,13 +263,19 @@ func (w *worker) Configure(c *config.Config) {
 	w.poller.Configure(c)
 	w.watchStoppers(c)
 	w.loop.AdaptTimers(c)
-	w.fence.Configure(c, w.cfg.Clustered())
 	w.install.Pace(neigh.PacesOf(c))
+	for _, v := range sysctlsOf(c) {
+		w.report.SetError(v.Name(), v.Set())
+	}
 	style, left := nft.TableStyleOf(c.Global), ""
 	if w.checkpoint != nil {
 		left = w.checkpoint.SetTable(style.Name)
 	}
 	w.install.Style(style, left)
+	if w.usesVRRP = w.usesVRRP || len(c.Instances) > 0 || w.cfg.Clustered(); !w.usesVRRP {
+		return // tables and virtual interfaces can only belong to another daemon
+	}
+	w.fence.Configure(c, w.cfg.Clustered())
 	if !slices.ContainsFunc(c.Instances, func(i *config.Instance) bool {
 		return !i.Accept.V && i.Priority.V != vrrp.PriorityOwner
 	}) {
@@ -265,9 +283,6 @@ func (w *worker) Configure(c *config.Config) {
 	}
 	if w.vmacs.list == nil && len(node.VirtualInterfaces(c)) == 0 {
 		w.install.VMACs(nil) // likewise
-	}
-	for _, v := range sysctlsOf(c) {
-		w.report.SetError(v.Name(), v.Set())
 	}
 	for _, i := range w.ifaces {
 		if i.monitor != nil {
