@@ -76,7 +76,7 @@ func (k *likeKeepalived) add(f *pflag.FlagSet) {
 	f.StringVarP(&k.vrrpPID, "vrrp_pid", "r", "", "write the PID of the vrrp worker to `FILE`")
 	f.StringVarP(&k.checkerPID, "checkers_pid", "c", "", "write the PID of the checker worker to `FILE`")
 	f.StringVar(&k.signum, "signum", "",
-		"print the signal number for `NAME` (STOP, RELOAD, DATA, STATS or JSON) and exit")
+		"print the signal number for `NAME` (STOP, RELOAD, DATA, STATS, STATS_CLEAR or JSON) and exit")
 	f.BoolP("no-syslog", "G", false, "do not log to syslog, even with -S")
 	f.BoolVarP(&k.genhash, "genhash", "T", false, "see clusterctl genhash")
 	_ = f.MarkHidden("genhash")
@@ -93,7 +93,8 @@ func (k *likeKeepalived) add(f *pflag.FlagSet) {
 
 // signals are keepalived's names for what a signal asks for.
 var signalsByName = map[string]syscall.Signal{"STOP": syscall.SIGTERM, "RELOAD": syscall.SIGHUP,
-	"DATA": syscall.SIGUSR1, "STATS": syscall.SIGUSR2, "JSON": supervisor.SignalJSON}
+	"DATA": syscall.SIGUSR1, "STATS": syscall.SIGUSR2, "JSON": supervisor.SignalJSON,
+	"STATS_CLEAR": supervisor.SignalStatsClear}
 
 // other does what is asked for instead of running; done says that there was something.
 func (k *likeKeepalived) other() (done bool, err error) {
@@ -109,7 +110,7 @@ func (k *likeKeepalived) other() (done bool, err error) {
 		return false, nil
 	case !known:
 		return true, &exitError{exitFatal,
-			fmt.Errorf("--signum %q: must be STOP, RELOAD, DATA, STATS or JSON", k.signum)}
+			fmt.Errorf("--signum %q: must be STOP, RELOAD, DATA, STATS, STATS_CLEAR or JSON", k.signum)}
 	default:
 		_, err := fmt.Println(int(n))
 		return true, err

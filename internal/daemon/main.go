@@ -478,7 +478,7 @@ func once(name string, args []string, log *slog.Logger) {
 // dumps passes on the signals that ask for keepalived's files.
 func dumps(ctx context.Context) <-chan keepalived.Dump {
 	sigs, out := make(chan os.Signal, 3), make(chan keepalived.Dump)
-	signal.Notify(sigs, syscall.SIGUSR1, syscall.SIGUSR2, supervisor.SignalJSON)
+	signal.Notify(sigs, syscall.SIGUSR1, syscall.SIGUSR2, supervisor.SignalJSON, supervisor.SignalStatsClear)
 	go func() {
 		for {
 			select {
@@ -486,8 +486,9 @@ func dumps(ctx context.Context) <-chan keepalived.Dump {
 				return
 			case s := <-sigs:
 				k := map[os.Signal]keepalived.Dump{syscall.SIGUSR1: keepalived.Data,
-					syscall.SIGUSR2:       keepalived.Stats,
-					supervisor.SignalJSON: keepalived.JSON}[s]
+					syscall.SIGUSR2:             keepalived.Stats,
+					supervisor.SignalStatsClear: keepalived.StatsClear,
+					supervisor.SignalJSON:       keepalived.JSON}[s]
 				select {
 				case out <- k:
 				case <-ctx.Done():

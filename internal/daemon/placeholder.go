@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"quorate/internal/dropin"
@@ -30,7 +31,7 @@ func (s *settings) servedByMember() bool {
 func (s *settings) holdPlace(ctx context.Context, log *slog.Logger) error {
 	sigs := make(chan os.Signal, 8)
 	signal.Notify(sigs, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2,
-		supervisor.SignalJSON, supervisor.SignalUpgrade)
+		supervisor.SignalJSON, supervisor.SignalStatsClear, supervisor.SignalUpgrade)
 	if err := dropin.Follow(s.stateDir, s.pidFile); err != nil {
 		return &exitError{exitFatal, err}
 	}
@@ -52,7 +53,7 @@ func (s *settings) holdPlace(ctx context.Context, log *slog.Logger) error {
 				log.Info("Stopping", "signal", sig.String())
 				return nil
 			case syscall.SIGHUP:
-				log.Warn("A cluster member does not read "+s.file, "next", "clusterctl push "+s.file)
+				log.Warn("A cluster member does not read "+s.file, "next", "clusterctl push "+shellescape.Quote(s.file))
 			case supervisor.SignalUpgrade:
 				binary, err := os.Executable()
 				if err == nil {
@@ -86,7 +87,7 @@ func (s *settings) forgetWorkers() {
 // relayDump has the member write a dump file. Its unit keeps it out of /tmp, so the file is copied there.
 func (s *settings) relayDump(sig syscall.Signal, log *slog.Logger) {
 	name := map[syscall.Signal]string{syscall.SIGUSR1: "keepalived.data", syscall.SIGUSR2: "keepalived.stats",
-		supervisor.SignalJSON: "keepalived.json"}[sig]
+		supervisor.SignalStatsClear: "keepalived.stats", supervisor.SignalJSON: "keepalived.json"}[sig]
 	pid, _, _ := host.ReadNote(s.memberRunDir)
 	from, asked := filepath.Join(s.memberRunDir, name), time.Now()
 	_ = os.Remove(from)

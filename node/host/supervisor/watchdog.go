@@ -112,7 +112,7 @@ func Watch(ctx context.Context, cfg WatchConfig) error {
 	SealInherited() // not all workers are to have what somebody has left open for root
 	sigs := make(chan os.Signal, 16)
 	signal.Notify(sigs, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2,
-		SignalJSON, SignalUpgrade)
+		SignalJSON, SignalStatsClear, SignalUpgrade)
 	defer signal.Stop(sigs)
 	calls, result := make(chan func()), make(chan error)
 	cfg.thread = calls
@@ -144,6 +144,9 @@ func (w *watchdog) onThread(f func() error) error {
 // SignalJSON asks for keepalived.json: SIGRTMIN+2 as the C library counts (keepalived
 // --signum=JSON).
 const SignalJSON = syscall.Signal(36)
+
+// SignalStatsClear asks for keepalived.stats, and then resets its counters (keepalived --signum=STATS_CLEAR).
+const SignalStatsClear = syscall.Signal(63)
 
 // child is a Worker and what became of it.
 type child struct {
@@ -257,7 +260,7 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 				w.Logger.Error("The upgrade failed; the old binary keeps running", "error", w.upgrade(ctx))
 				continue
 			}
-			if s == syscall.SIGUSR1 || s == syscall.SIGUSR2 || s == SignalJSON { // keepalived's dumps: VRRP writes them
+			if s == syscall.SIGUSR1 || s == syscall.SIGUSR2 || s == SignalJSON || s == SignalStatsClear { // dumps
 				for _, c := range w.children {
 					if c.cmd != nil && c.Name == "vrrp" {
 						_ = c.cmd.Process.Signal(s)
