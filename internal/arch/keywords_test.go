@@ -24,7 +24,7 @@ var actors = []string{"node", "node/netstate", "node/directors", "node/host", "n
 	"agent/webhook"}
 
 // notActing are functions of package config that read fields without giving them an effect.
-var notActing = []string{"read", "SameAs", "sameAs", "Same", "Question", "Masked", "Mask", "mask"}
+var notActing = []string{"read", "ParseAsKeepalived", "SameAs", "sameAs", "Same", "Question", "Masked", "Mask", "mask"}
 
 // resolvedByParser are fields that take effect inside package config. The value is the field that carries the effect.
 var resolvedByParser = map[string]string{
