@@ -189,3 +189,36 @@ func TestTakeOverFromKeepalived(t *testing.T) {
 		return ""
 	})
 }
+
+// A BACKUP does not notify its state again after an upgrade in place.
+func TestUpgradeOfBackupIsSilent(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "d1")
+	calls := w.write("calls", "")
+	script := w.write("notify.sh", "#!/bin/sh\necho $3 >>"+calls+"\n")
+	w.check(os.Chmod(script, 0o755))
+	w.form("d1")
+	w.ctl("d1", "push", "--watch", "0", w.write("keepalived.conf", `vrrp_instance A {
+    interface eth0
+    virtual_router_id 51
+    advert_int 100
+    notify `+script+` root
+    virtual_ipaddress {
+        192.168.2.240
+    }
+}
+`))
+	once := func() string {
+		if b, err := os.ReadFile(calls); string(b) != "BACKUP\n" {
+			return fmt.Sprintf("notified %q, %v", b, err)
+		}
+		return ""
+	}
+	w.eventually(5*time.Second, "the start is notified", once)
+	time.Sleep(time.Second) // a script that is still running is run again
+	w.check(w.director("d1").Upgrade(w.ctx))
+	time.Sleep(2 * time.Second)
+	if wrong := once(); wrong != "" {
+		t.Error(wrong)
+	}
+}

@@ -23,12 +23,33 @@ func Config(k proc.Keepalived, opt config.Options) *config.Config {
 	return &config.Config{}
 }
 
-// Routers returns the virtual routers of the keepaliveds that run beside this worker's daemon.
-func Routers() (ev node.KeepalivedRuns) {
+// Routers returns the virtual routers of the keepaliveds that run beside this worker's daemon. complete says
+// that they account for all of others.
+func Routers(others proc.Others) (ev node.KeepalivedRuns, complete bool) {
+	var read []proc.Keepalived
 	for _, k := range proc.Keepaliveds(os.Getppid()) {
-		ev.Instances = append(ev.Instances, Config(k, config.Options{Outline: true}).Instances...)
+		if list := Config(k, config.Options{Outline: true}).Instances; len(list) > 0 {
+			ev.Instances, read = append(ev.Instances, list...), append(read, k)
+		}
 	}
-	return ev
+	return ev, others.Within(read)
+}
+
+// Overlap reports whether two lists of instances have a VIP, or a VRID on an interface, in common.
+func Overlap(a, b []*config.Instance) bool {
+	return slices.ContainsFunc(a, func(x *config.Instance) bool {
+		return slices.ContainsFunc(b, func(y *config.Instance) bool {
+			return x.Interface.V == y.Interface.V && x.VRID.V == y.VRID.V
+		})
+	}) || shareVIP(a, b)
+}
+
+func shareVIP(a, b []*config.Instance) bool {
+	vips := map[netip.Addr]bool{}
+	for _, vip := range node.Floating(&config.Config{Instances: a}) {
+		vips[vip] = true
+	}
+	return slices.ContainsFunc(node.Floating(&config.Config{Instances: b}), func(vip netip.Addr) bool { return vips[vip] })
 }
 
 // Balancers names the keepaliveds that keep IPVS services of a configuration too, or whose configuration cannot

@@ -2,6 +2,7 @@ package proc
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,6 +47,18 @@ func Keepaliveds(own int) (found []Keepalived) {
 	}
 	slices.SortFunc(found, func(a, b Keepalived) int { return cmp.Compare(a.PID, b.PID) })
 	return found
+}
+
+// Within reports whether each of the programs is a process of one of the daemons.
+func (o Others) Within(daemons []Keepalived) bool {
+	known := map[string]bool{}
+	for _, k := range daemons {
+		for _, pid := range append(slices.Clip(k.Children), k.PID) {
+			name, _ := processOf(strconv.Itoa(pid))
+			known[fmt.Sprintf("%s (pid %d)", name, pid)] = true
+		}
+	}
+	return !slices.ContainsFunc(strings.Split(string(o), ", "), func(program string) bool { return !known[program] })
 }
 
 // Root returns the prefix under which this process finds the daemon's files. It is empty if the kernel denies

@@ -244,6 +244,28 @@ func (e *Elector) Signed() map[string]time.Duration {
 	return all
 }
 
+// Backups returns the instances in BACKUP, for Recovered.
+func (e *Elector) Backups() (names []string) {
+	for _, i := range e.instances {
+		if i.m.State() == vrrp.Backup {
+			names = append(names, i.cfg.Name)
+		}
+	}
+	return names
+}
+
+// Moves counts the transitions of all instances. Backups changes only with it.
+func (e *Elector) Moves() uint64 { return e.moves }
+
+// staysBackup reports whether a starting instance was BACKUP before an upgrade. It is true only once.
+func (i *instance) staysBackup(e *Elector) bool {
+	at := slices.Index(e.recovered.Backups, i.cfg.Name)
+	if at >= 0 {
+		e.recovered.Backups[at] = ""
+	}
+	return at >= 0
+}
+
 func (e *Elector) setKeys(ev event.AdvertKeys) {
 	e.keys = ev
 	for _, i := range e.instances {

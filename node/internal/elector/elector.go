@@ -25,7 +25,8 @@ type Elector struct {
 	causes  event.Causes
 	out     []event.Action
 	stopped bool
-	idle    bool // Configure.None
+	known   knownOutside // during an instance's start
+	idle    bool         // Configure.None
 
 	instances []*instance
 	groups    []*group
@@ -55,6 +56,7 @@ type Elector struct {
 	answers     []answer // to claims of this director's VIPs
 
 	// For status and the journal:
+	moves      uint64 // transitions of all instances
 	routers    routerTable
 	conditions []observed
 	repairs    []repaired
@@ -296,9 +298,22 @@ func (e *Elector) tick(advertsRead bool) {
 
 func (e *Elector) emit(a event.Action) { e.out = append(e.out, a) }
 
+// knownOutside says which states of a starting instance have been notified before.
+type knownOutside uint8
+
+const (
+	nothingKnown knownOutside = iota
+	backupKnown               // by the worker that an upgrade replaced
+	allKnown                  // by a keepalived on this host
+)
+
 // notify queues the scripts, FIFO lines and mail of a transition.
 func (e *Elector) notify(n event.Notify) {
-	if !e.otherDaemon.joining && (len(n.Commands) > 0 || n.Fifo || n.Mail) {
+	if e.known == allKnown || e.known == backupKnown && n.State == vrrp.Backup.String() &&
+		!slices.Contains(e.recovered.Unfinished, n.Subject()) {
+		return
+	}
+	if len(n.Commands) > 0 || n.Fifo || n.Mail {
 		e.emit(n)
 	}
 }

@@ -222,9 +222,14 @@ func (i *instance) evaluate(e *Elector) {
 		if joinsMaster && !i.other.heard {
 			i.other = otherOwner{until: e.now + BesideGrace(i.cfg.AdvertInt.V), heard: true}
 		}
-		e.otherDaemon.joining = joining
+		if i.staysBackup(e) {
+			e.known = backupKnown
+		}
+		if joining {
+			e.known = allKnown
+		}
 		i.step(e, startup)
-		i.start.adopting, e.otherDaemon.joining = false, false
+		i.start.adopting, e.known = false, nothingKnown
 	}
 }
 

@@ -27,7 +27,6 @@ type otherDaemon struct {
 	since time.Duration
 
 	routers map[vridKey]bool // those that a keepalived runs
-	joining bool             // an instance is starting in keepalived's state
 }
 
 // BesideGrace returns how long another daemon counts as master after its last advert: about as long as a

@@ -51,6 +51,8 @@ type Recovered struct {
 	// recorded adverts from being replayed after a restart.
 	Signed map[string]time.Duration
 	Leases holder.Holding // its last RememberLeases
+	// Backups names the instances that were BACKUP before an upgrade. They do not notify that state again.
+	Backups []string
 }
 
 // Probation reports, before the first Configure, that the previous workers crashed repeatedly. For the

@@ -24,6 +24,7 @@ type VIPs struct {
 	fd       int // of alive
 	leases   leaseFile
 	dirty    bool
+	moves    uint64 // node.Elector.Moves, as last seen
 	beaten   time.Duration
 	holding  bool // the last list was not empty
 	listedAt time.Duration
@@ -31,6 +32,7 @@ type VIPs struct {
 	table    atomic.Pointer[string]                   // the no_accept table, saved with the list
 	left     string                                   // the previous worker's table
 	signed   atomic.Pointer[map[string]time.Duration] // node.Recovered.Signed, saved with the list
+	backups  atomic.Pointer[[]string]                 // node.Recovered.Backups, likewise
 }
 
 const beatSize = 8 // bytes of an instant
@@ -42,10 +44,11 @@ func alivePath(dir string) string { return filepath.Join(dir, "vrrp-alive") }
 const beatEvery = 2 * time.Millisecond
 
 type heldFile struct {
-	Boot   string                   `json:"boot"`
-	Held   []node.Held              `json:"held"`
-	Table  string                   `json:"firewall,omitempty"` // nftables table
-	Signed map[string]time.Duration `json:"signed,omitempty"`
+	Boot    string                   `json:"boot"`
+	Held    []node.Held              `json:"held"`
+	Table   string                   `json:"firewall,omitempty"` // nftables table
+	Signed  map[string]time.Duration `json:"signed,omitempty"`
+	Backups []string                 `json:"backups,omitempty"`
 }
 
 // Open opens the checkpoint in a run directory.
@@ -92,6 +95,9 @@ func (c *VIPs) Recover() (node.Recovered, error) {
 	c.left = h.Table
 	c.signed.Store(&h.Signed)
 	found := node.Recovered{Held: h.Held, Signed: h.Signed, Leases: c.leases.read()}
+	if supervisor.AfterUpgrade() { // after any other gap, the scripts may have missed a change
+		found.Backups = h.Backups
+	}
 	var at [2 * beatSize]byte // what is missing is 0: it died before its first heartbeat, or is an older release
 	_, _ = c.alive.ReadAt(at[:], 0)
 	found.Alive = time.Duration(binary.LittleEndian.Uint64(at[:]))
@@ -121,6 +127,9 @@ func (c *VIPs) Save(held []node.Held) error {
 	if signed := c.signed.Load(); signed != nil {
 		f.Signed = *signed
 	}
+	if backups := c.backups.Load(); backups != nil {
+		f.Backups = *backups
+	}
 	return supervisor.ReplaceJSON(c.path(), f)
 }
 
@@ -148,6 +157,9 @@ func (c *VIPs) Dirty() bool { return c.dirty }
 // Update follows every step of the machine. It writes the heartbeat, and returns the held addresses
 // if they need saving. Listing thousands of addresses is slow, so it takes at most a tenth of the time.
 func (c *VIPs) Update(e *node.Elector) (held []node.Held, changed bool) {
+	if n := e.Moves(); n != c.moves {
+		c.moves, c.dirty = n, true
+	}
 	if !c.holding && !c.dirty {
 		return nil, false // the heartbeat only matters with addresses to adopt
 	}
@@ -156,7 +168,8 @@ func (c *VIPs) Update(e *node.Elector) (held []node.Held, changed bool) {
 	if !c.dirty || now-c.listedAt < 10*c.listCost {
 		return nil, false
 	}
-	held, signed := e.Held(), e.Signed()
+	held, signed, backups := e.Held(), e.Signed(), e.Backups()
+	c.backups.Store(&backups)
 	c.signed.Store(&signed)
 	c.dirty, c.holding = false, len(held) > 0
 	c.listedAt, c.listCost = now, clock.Instant()-now

@@ -7,7 +7,6 @@ import (
 
 	"quorate/internal/control"
 	"quorate/node"
-	"quorate/node/host/beside"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/proc"
 	"quorate/node/host/rtnetlink"
@@ -107,10 +106,10 @@ func (w *worker) Input(v any) {
 		w.pathsChanged()
 	case proc.Others:
 		w.others = v
-		w.loop.Step(node.Shared{With: string(v)})
-		if v != "" {
-			w.loop.Step(beside.Routers())
+		if w.related = w.related && v != ""; v == "" {
+			w.loop.Step(node.Shared{})
 		}
+		w.tellOthers(w.loop.Step, w.loop.Current())
 		for _, name := range slices.Sorted(maps.Keys(w.ifaces)) {
 			w.syncTap(w.ifaces[name])
 		}

@@ -12,7 +12,6 @@ import (
 	"quorate/config"
 	"quorate/internal/nowait"
 	"quorate/node"
-	"quorate/node/host/beside"
 	"quorate/node/host/bfd"
 	"quorate/node/host/clock"
 	"quorate/node/host/frame"
@@ -73,6 +72,7 @@ type worker struct {
 	peers         peers
 	lookout       *lookout.Driver // nil without a cluster or the privilege
 	others        proc.Others     // other VRRP daemons on this host
+	related       bool            // one of them has, or had, a VIP or virtual router of this daemon
 	lookForOthers chan struct{}
 
 	bfd       *bfd.Sessions
@@ -158,6 +158,8 @@ func (w *worker) recover() {
 			})
 		}
 		w.files.Adopted, w.usesVRRP = true, true
+	}
+	if len(found.Held)+len(found.Backups) > 0 {
 		found.Unfinished = notify.RecoverUnfinished(w.cfg.RunDir)
 	}
 	w.give(found)
@@ -251,9 +253,7 @@ func (w *worker) Validate(old, next *config.Config) error { return checkInterfac
 
 // Configure applies a configuration to the host side.
 func (w *worker) Configure(c *config.Config) {
-	if w.others != "" {
-		w.give(beside.Routers())
-	}
+	w.tellOthers(w.give, c)
 	w.loop.Schedule(schedulingFor(c, w.lookout != nil && w.cfg.Generations != nil),
 		w.notifiers.Scripts.Spawn.Tid)
 	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.VRRP.V, w.mib, keepalived.MIBGlobal, keepalived.MIBVRRP)
