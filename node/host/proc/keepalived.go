@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // Keepalived is a running keepalived, or a clusterd that was started under that name.
@@ -34,11 +36,13 @@ func Keepaliveds(own int) (found []Keepalived) {
 			all[pid], children[parent] = process{name, parent}, append(children[parent], pid)
 		}
 	}
+	// A command that has forked a daemon may still be waiting for its start. The daemon has its own session.
+	detached := func(pid int) bool { session, _ := unix.Getsid(pid); return session == pid }
 	works := func(pid int) bool {
-		return strings.HasPrefix(all[pid].name, keepalived) && sameNetwork(strconv.Itoa(pid))
+		return strings.HasPrefix(all[pid].name, keepalived) && !detached(pid) && sameNetwork(strconv.Itoa(pid))
 	}
 	for pid, p := range all {
-		if p.name == keepalived && pid != own && all[p.parent].name != keepalived &&
+		if p.name == keepalived && pid != own && (all[p.parent].name != keepalived || detached(pid)) &&
 			slices.ContainsFunc(children[pid], works) {
 			k := Keepalived{PID: pid, Children: children[pid]}
 			k.readCommandLine()
