@@ -222,3 +222,24 @@ func TestUpgradeOfBackupIsSilent(t *testing.T) {
 		t.Error(wrong)
 	}
 }
+
+// A daemon that forks beside an unrelated one joins nobody, not even the command that waits for its start.
+func TestUnrelatedKeepalivedIsNotJoined(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "d1")
+	calls, program := w.write("calls", ""), filepath.Join(w.dir, "keepalived")
+	script := w.write("notify.sh", "#!/bin/sh\necho $2 $3 >>"+calls+"\n")
+	w.check(os.Chmod(script, 0o755))
+	w.check(os.Symlink(w.director("d1").Clusterd, program))
+	for _, n := range []string{"51", "52"} {
+		conf := w.write(n+".conf", fmt.Sprintf("vrrp_instance V%[1]s {\ninterface eth0\nvirtual_router_id %[1]s\n"+
+			"notify %[2]s root\nvirtual_ipaddress {\n192.168.2.%[1]s\n}\n}\n", n, script))
+		w.start("d1", program, "-f", conf, "-p", conf+".pid")
+		w.eventually(5*time.Second, "the start is notified", func() string {
+			if b, err := os.ReadFile(calls); !strings.Contains(string(b), "V"+n+" BACKUP") {
+				return fmt.Sprintf("notified %q, %v", b, err)
+			}
+			return ""
+		})
+	}
+}
