@@ -17,7 +17,7 @@ import (
 // the file cannot be read.
 func Config(k proc.Keepalived, opt config.Options) *config.Config {
 	opt.ConfigID = k.ConfigID
-	if c, _ := config.Parse(k.File, rooted(k.Root()), opt); c != nil {
+	if c, _ := config.ParseAsKeepalived(k.File, rooted(k.Root()), opt); c != nil {
 		return c
 	}
 	return &config.Config{}
