@@ -1,19 +1,30 @@
 package deploy
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 // testKeepalivedToCluster takes a keepalived pair to the package and then to a cluster. Its check script, which stops
 // keepalived, must move the VIP afterwards too.
 func testKeepalivedToCluster(t *testing.T, dist string) {
 	h := keepalivedPair(t, dist)
+	// With unicast, the first director's file is wrong for the second one, which runs it for a moment.
+	for d, addrs := range map[string][2]int{"d1": {210, 211}, "d2": {211, 210}} {
+		h.must(d, fmt.Sprintf(`sed -i 's/advert_int 1/&\n unicast_src_ip 192.168.2.%d\n unicast_peer {\n 192.168.2.%d\n }/' `+
+			"/etc/keepalived/keepalived.conf && systemctl stop keepalived", addrs[0], addrs[1]))
+	}
+	h.must("d1", "systemctl start keepalived")
+	h.must("client", "bash pair.sh await d1")
+	h.must("d2", "systemctl start keepalived && sleep 2")
 	h.quietly(func() {
 		for _, d := range []string{"d2", "d1"} {
 			h.must(d, install)
 		}
 		h.must("d1", "clusterctl status | grep 192.168.2.240 && clusterctl daemons | grep /run/keepalived.pid")
-		h.must("d1", "clusterctl init --convert --address 192.168.2.210 -o json >created")
-		h.must("d2", `sed -n 's/.*"token": *"\([^"]*\)".*/\1/p' created | clusterctl join --convert --address 192.168.2.211`)
-		h.must("d1", "clusterctl wait --for=healthy && clusterctl init --convert --address 192.168.2.210 | grep unchanged")
+		h.must("d2", "clusterctl init --convert --address 192.168.2.211 -o json >created")
+		h.must("d1", `sed -n 's/.*"token": *"\([^"]*\)".*/\1/p' created | clusterctl join --convert --address 192.168.2.210`)
+		h.must("d2", "clusterctl wait --for=healthy && clusterctl init --convert --address 192.168.2.211 | grep unchanged")
 		for _, d := range []string{"d1", "d2"} {
 			h.must(d, "systemctl is-active keepalived && [ $(pgrep -cx keepalived) = 1 ]")
 		}

@@ -9,7 +9,6 @@ import (
 	"syscall"
 	"time"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"quorate/internal/dropin"
@@ -53,7 +52,7 @@ func (s *settings) holdPlace(ctx context.Context, log *slog.Logger) error {
 				log.Info("Stopping", "signal", sig.String())
 				return nil
 			case syscall.SIGHUP:
-				log.Warn("A cluster member does not read "+s.file, "next", "clusterctl push "+shellescape.Quote(s.file))
+				log.Warn("A cluster member does not read "+s.file, "next", "to change the configuration: clusterctl edit")
 			case supervisor.SignalUpgrade:
 				binary, err := os.Executable()
 				if err == nil {

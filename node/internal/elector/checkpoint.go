@@ -116,7 +116,8 @@ type startup struct {
 	signed      time.Duration // the checkpointed clock of signed adverts
 	sequence    uint32        // the checkpointed AH sequence number, see noteSequence
 
-	joinBy time.Duration // the end of the wait for an advert, see keepalivedState
+	joinBy     time.Duration // the end of the wait for an advert, see keepalivedState
+	unnotified bool          // it has left a notification to keepalived
 
 	inheritUntil time.Duration // until then it may start as MASTER, see succeeds
 	succeeded    bool          // such an instance replaces this one, so it sends no priority 0

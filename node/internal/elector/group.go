@@ -129,7 +129,11 @@ func (i *instance) segmentSilent(now time.Duration) (c event.Condition, is bool)
 	return c, false
 }
 
-func (g *group) notify(e *Elector, state string) { e.notify(g.notification(state)) }
+func (g *group) notify(e *Elector, state string) {
+	if !slices.ContainsFunc(g.members, func(i *instance) bool { return i.runByKeepalived(e) }) {
+		e.notify(g.notification(state))
+	}
+}
 
 func (g *group) notification(state string) event.Notify {
 	specific := map[string]*config.Command{"MASTER": g.cfg.NotifyMaster, "BACKUP": g.cfg.NotifyBackup,

@@ -3,6 +3,7 @@ package elector
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"quorate/config"
 	"quorate/node/internal/admission"
@@ -10,8 +11,8 @@ import (
 )
 
 // An instance that starts beside a keepalived with the same virtual router joins it: it starts in keepalived's
-// state, and notifies nobody, because keepalived has done so. Later transitions are notified as usual, so a
-// wrong guess about keepalived cannot hide a takeover.
+// state, and leaves all notifications to keepalived. If the two disagree when keepalived ends, the instance
+// notifies its own state then, so a wrong guess about keepalived cannot hide a takeover for good.
 
 // runByKeepalived reports whether a keepalived on this host runs the instance's virtual router.
 func (i *instance) runByKeepalived(e *Elector) bool {
@@ -25,6 +26,26 @@ func (i *instance) standsByWithKeepalived(e *Elector) bool {
 		return i.m.State() == vrrp.Backup && strings.HasPrefix(e.otherDaemon.name, "keepalived")
 	}
 	return i.m.State() != vrrp.Master && i.runByKeepalived(e)
+}
+
+// notifyAfterKeepalived notifies the states that keepalived, which has just ended, did not share.
+func (e *Elector) notifyAfterKeepalived() {
+	differs := func(i *instance) bool {
+		return i.start.unnotified && (i.m.State() == vrrp.Master) != (i.other.heard && e.now-i.other.until < time.Second)
+	}
+	for _, i := range e.instances {
+		if differs(i) {
+			i.notify(e, i.m.State().String())
+		}
+	}
+	for _, g := range e.groups {
+		if slices.ContainsFunc(g.members, differs) {
+			g.notify(e, g.g.State().String())
+		}
+	}
+	for _, i := range e.instances {
+		i.start.unnotified = false
+	}
 }
 
 func (e *Elector) setKeepalivedRouters(list []*config.Instance) {

@@ -47,6 +47,7 @@ func (e *Elector) setOtherDaemon(with string) {
 	if e.updateSettings(); !gone {
 		return
 	}
+	e.notifyAfterKeepalived()
 	for _, i := range e.instances {
 		i.other = otherOwner{}
 		if i.started && i.m.State() != vrrp.Master {

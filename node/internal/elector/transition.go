@@ -96,7 +96,13 @@ func (e *Elector) rerunScripts(n event.Notify) {
 }
 
 // notify queues the notifications for one of keepalived's state words.
-func (i *instance) notify(e *Elector, state string) { e.notify(i.notification(state)) }
+func (i *instance) notify(e *Elector, state string) {
+	if i.runByKeepalived(e) {
+		i.start.unnotified = true
+		return
+	}
+	e.notify(i.notification(state))
+}
 
 func (i *instance) notification(state string) event.Notify {
 	c := i.cfg

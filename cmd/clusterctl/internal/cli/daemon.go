@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +13,7 @@ import (
 	"quorate/api"
 	"quorate/internal/console"
 	"quorate/internal/dropin"
+	"quorate/node/host/statedir"
 )
 
 // memberCommands act on this host's cluster member, also before it runs.
@@ -51,6 +54,23 @@ func (c *Session) selectDaemon(name string, member bool) error {
 		c.Socket = filepath.Join(list[0].RunDir, filepath.Base(api.DefaultSocket))
 	case name != "":
 		return console.Usagef("--daemon %s: %d running daemons match; to list them: clusterctl daemons", name, len(list))
+	default:
+		c.noDaemon = whyNoDaemon(len(list))
 	}
 	return nil
+}
+
+// whyNoDaemon explains the lack of a socket on a host that uses the name keepalived and is no cluster member.
+func whyNoDaemon(running int) error {
+	_, never := os.Stat(dropin.RunRoot)
+	if _, err := os.Stat(filepath.Join(statedir.Default, "node.json")); never != nil || !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if running > 0 {
+		return api.Errorf(api.CodeUsage, "%d daemons run as keepalived on this host", running).
+			WithHint("choose one with --daemon; to list them: clusterctl daemons")
+	}
+	return api.Errorf(api.CodeUnreachable, "keepalived is not running on this host: an operator or a check script "+
+		"has stopped it, or it has failed").
+		WithHint("for its log: journalctl -u keepalived; to start it: systemctl start keepalived")
 }

@@ -24,6 +24,7 @@ type Session struct {
 	Context string // the name or file of a remote cluster's context; empty for the local clusterd
 
 	remote     *identity.Context // Context, once it is loaded
+	noDaemon   error             // see whyNoDaemon
 	passphrase string            // that unseals its key
 }
 
@@ -59,6 +60,9 @@ func (c *Session) Client(ctx context.Context, def time.Duration) (context.Contex
 // reports what timed out.
 func (c *Session) ClientFor(ctx context.Context, limit time.Duration) (context.Context, *api.Client, func()) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
+	if c.Context == "" && c.noDaemon != nil {
+		return ctx, api.NewRemoteClient("keepalived", failingTransport{c.noDaemon}), cancel
+	}
 	if c.Context == "" {
 		cl := api.NewClient(c.Socket)
 		return ctx, cl, func() { cl.Close(); cancel() }

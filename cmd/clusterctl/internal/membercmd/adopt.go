@@ -36,7 +36,7 @@ const adoptedMain = "keepalived.conf"
 const adoptedNote = "clusterd has taken over from keepalived: change the configuration with clusterctl push"
 
 // planAdoption changes nothing. It returns nil if no keepalived runs on this host and none can have been replaced.
-func planAdoption(c *cli.Session, name string) (*adoption, error) {
+func planAdoption(c *cli.Session, name string, unrestricted bool) (*adoption, error) {
 	k, err := takeovercmd.Running(c)
 	stateDir := api.StateDirInUse(c.Socket)
 	switch {
@@ -51,8 +51,13 @@ func planAdoption(c *cli.Session, name string) (*adoption, error) {
 			"keepalived (pid %d)", k.PID).WithHint("systemctl enable --now clusterd")
 	}
 	a := &adoption{c: c, name: name, file: k.File}
-	_, err = a.merge(api.Generation{}, nil)
-	return a, err
+	text, err := a.merge(api.Generation{}, nil)
+	if err != nil || unrestricted {
+		return a, err
+	}
+	files := config.Files{adoptedMain: text}
+	cfg, _ := config.Parse(adoptedMain, files, config.Options{ConfigID: name})
+	return a, checkPolicy(c, cfg, files, stateDir, name, "keepalived keeps running")
 }
 
 func isMember(stateDir string) bool {
@@ -68,7 +73,7 @@ func planJoinAdoption(c *cli.Session, o enroll.JoinOptions, convert bool) (*adop
 	case o.Witness:
 		return nil, console.Usagef("--convert cannot be combined with --witness, which runs no configuration")
 	}
-	a, err := planAdoption(c, o.Name)
+	a, err := planAdoption(c, o.Name, false)
 	if a == nil && err == nil {
 		return nil, console.Usagef("--convert: no keepalived runs on this host; to join anyway, omit --convert")
 	}
@@ -84,7 +89,9 @@ func (a *adoption) resume(ctx context.Context, id *identity.Identity) error {
 		return err
 	}
 	return a.c.Print(map[string]any{"result": "converted", "cluster": id.Cluster, "name": id.Name,
-		"address": id.Address, "state_dir": id.Dir}, func(w io.Writer) { console.Say(w, "%s\n", adoptedNote) })
+		"address": id.Address, "state_dir": id.Dir}, func(w io.Writer) {
+		console.Say(w, "%s\nto get a join token for another director: clusterctl member add\n", adoptedNote)
+	})
 }
 
 // merge returns one file that has the active generation for the other directors, and keepalived's file for this one.

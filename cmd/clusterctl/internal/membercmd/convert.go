@@ -123,16 +123,23 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 			"that name. Edit the file so that the old and new names get the same settings. Then " +
 			"reload clusterd and try again")
 	}
-	policy := statedir.PolicyPath(v.stateDir)
-	if _, err := os.Stat(policy); errors.Is(err, fs.ErrNotExist) && !f.unrestricted {
-		// A policy does not affect a standalone director, and the user may have to extend it.
-		if _, err := statedir.WritePolicy(v.stateDir, false); err != nil {
+	if _, err := os.Stat(statedir.PolicyPath(v.stateDir)); errors.Is(err, fs.ErrNotExist) && f.unrestricted {
+		return nil
+	}
+	return checkPolicy(v.c, cfg, files, v.stateDir, f.opts.Name, "clusterd still runs standalone")
+}
+
+// checkPolicy rejects a configuration that this host's script policy forbids. A host that is no member yet gets
+// the default policy, which affects nothing so far, because the user may have to extend it.
+func checkPolicy(c *cli.Session, cfg *config.Config, files config.Files, stateDir, name, meanwhile string) error {
+	if !isMember(stateDir) {
+		if _, err := statedir.WritePolicy(stateDir, false); err != nil {
 			return fmt.Errorf("cannot write the script policy: %w", err)
 		}
 	}
-	if found = judge.Forbidden(judge.ErrandsOf(cfg), statedir.Policy(v.stateDir), f.opts.Name); found.HasErrors() {
-		return input.Invalid(v.c, found, files, "clusterd still runs standalone. Add the lines shown "+
-			"above to the script policy "+policy+", and try again")
+	if found := judge.Forbidden(judge.ErrandsOf(cfg), statedir.Policy(stateDir), name); found.HasErrors() {
+		return input.Invalid(c, found, files, meanwhile+". Add the lines shown above to the script policy "+
+			statedir.PolicyPath(stateDir)+", and try again")
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open fun
 	var convert *conversion
 	var adopt *adoption
 	if _, standalone, _ := control.ReadLock(filepath.Dir(c.Socket)); f.convert && standalone == "" {
-		adopt, err = planAdoption(c, f.opts.Name)
+		adopt, err = planAdoption(c, f.opts.Name, f.unrestricted)
 	}
 	if f.convert && adopt == nil && err == nil {
 		convert, err = planConversion(c, cmd, f)
