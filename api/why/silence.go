@@ -61,7 +61,7 @@ func (p *past) absence(t node.Entry, old string) *node.Entry {
 			return &p.Entries[k]
 		case e.Event == node.EventClusterNoQuorum && e.Time.Sub(t.Time) < noticeSpan && !p.restarted(old, silent, e.Time) &&
 			p.stallAt(old, t.Time) == nil && !p.linkLost(old, silent, e.Time) && old != t.Node &&
-			(heardOwner(t) == "" || p.sender(t) == old) && !advertisedAfter(t, e.Time):
+			(heardOwner(t) == "" || p.sender(t) == old) && !p.outlasted(e, t):
 			return cmp.Or(p.filteredDuring(e, t), &p.Entries[k])
 		case end.IsZero() && e.Time.After(t.Time) && (e.Event.Subject() == "vrrp" || isStart(e)):
 			end = e.Time.Add(noticeSpan) // it is running again
@@ -70,9 +70,11 @@ func (p *past) absence(t node.Entry, old string) *node.Entry {
 	return nil
 }
 
-// advertisedAfter reports whether the director that took over at t had received an advert after a given time.
-func advertisedAfter(t node.Entry, at time.Time) bool {
-	return t.Reason == "master-down" && t.Gap > 0 && heardOwner(t) != "" && t.Time.Add(-t.Gap).After(at)
+// outlasted reports whether an owner kept its VIP and was still heard after it lost cluster quorum. The takeover t
+// then has a later cause.
+func (p *past) outlasted(lost, t node.Entry) bool {
+	return t.Reason == "master-down" && t.Gap > 0 && heardOwner(t) != "" && t.Time.Add(-t.Gap).After(lost.Time) &&
+		p.between(lost.Node, lost.Time, t.Time, func(e node.Entry) bool { return e.Reason == "no-lease" }) == nil
 }
 
 // filteredDuring returns a director's report that its firewall drops adverts, while it had lost cluster quorum.
