@@ -139,7 +139,8 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 		}
 		switch here := e.Node == t.Node && e.Instance == t.Instance && !e.Time.After(t.Time); {
 		case e.Node == old && e.Event == node.EventVRRPMute && e.Instance == t.Instance && e.Time.Sub(t.Time) < noticeSpan,
-			e.Node == t.Node && e.Event == node.EventVRRPFiltered && p.sender(e) == old && p.lostAt(e, t, old):
+			e.Node == t.Node && e.Event == node.EventVRRPFiltered && p.sender(e) == old && p.lostAt(e, t, old) &&
+				!p.missedByOthers(t):
 			return cmp.Or(p.stallAt(old, t.Time), &p.Entries[k])
 		case e.Node == t.Node && e.Instance == t.Instance && p.sender(e) == old &&
 			(e.Event == node.EventVRRPConflict || e.Event == node.EventVRRPClaimed && e.Facts.Got != "") &&
@@ -155,6 +156,15 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 		return found
 	}
 	return cmp.Or(p.absence(t, old), found)
+}
+
+// missedByOthers reports whether the owner stopped answering the pings of another backup too. The firewall of the
+// director that took over at t is then not the cause.
+func (p *past) missedByOthers(t node.Entry) bool {
+	return t.Facts.Case == vrrp.CaseNoPing && slices.ContainsFunc(p.Entries, func(e node.Entry) bool {
+		return e.Event == node.EventVRRPSilent && e.Node != t.Node && e.Instance == t.Instance &&
+			e.Time.Sub(t.Time).Abs() < time.Second
+	})
 }
 
 // heardElsewhere reports whether another backup still received adverts from old during the silence before t.
