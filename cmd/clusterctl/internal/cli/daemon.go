@@ -62,8 +62,7 @@ func (c *Session) selectDaemon(name string, member bool) error {
 
 // whyNoDaemon explains the lack of a socket on a host that uses the name keepalived and is no cluster member.
 func whyNoDaemon(running int) error {
-	_, never := os.Stat(dropin.RunRoot)
-	if _, err := os.Stat(filepath.Join(statedir.Default, "node.json")); never != nil || !errors.Is(err, fs.ErrNotExist) {
+	if missing(dropin.RunRoot) || !missing(filepath.Join(statedir.Default, "node.json")) {
 		return nil
 	}
 	if running > 0 {
@@ -73,4 +72,9 @@ func whyNoDaemon(running int) error {
 	return api.Errorf(api.CodeUnreachable, "keepalived is not running on this host: an operator or a check script "+
 		"has stopped it, or it has failed").
 		WithHint("for its log: journalctl -u keepalived; to start it: systemctl start keepalived")
+}
+
+func missing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
 }

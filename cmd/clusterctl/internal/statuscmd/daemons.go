@@ -32,7 +32,7 @@ own PID file. To address one of them, add --daemon to another command.`,
 					console.Say(rows, "%s\t%d\t%s\t%s\t%s\n", console.Clean(n.ID), n.PID,
 						console.Clean(cmp.Or(n.Namespace, "-")), console.Clean(n.PIDFile), console.Clean(n.File))
 				}
-				rows.Flush()
+				_ = rows.Flush() // like Say
 			})
 		},
 	}
