@@ -7,6 +7,8 @@ if [ "$(id -u)" != 0 ]; then # an unreadable state directory would look like a f
 	exit 1
 fi
 holds() { if "$@" >/dev/null 2>&1; then echo true; else echo false; fi; }
+# With this file, keepalived.service is only the switch for a member's VIPs, and must stay enabled.
+keepalived_is() { [ ! -e $state/follows-keepalived ] && systemctl "is-$1" keepalived; }
 json() { if out=$("$@" 2>/dev/null); then printf '%s\n' "$out"; else echo '{}'; fi; }
 
 format=rpm
@@ -19,8 +21,8 @@ cat <<END
 "installed": $(json clusterctl version -o json),
 "active": $(holds systemctl is-active clusterd),
 "enabled": $(holds systemctl is-enabled clusterd),
-"keepalived_active": $(holds systemctl is-active keepalived),
-"keepalived_enabled": $(holds systemctl is-enabled keepalived),
+"keepalived_active": $(holds keepalived_is active),
+"keepalived_enabled": $(holds keepalived_is enabled),
 "has_policy_block": $(holds grep '^# BEGIN quorate_policy' /etc/quorate/policy),
 "has_store": $(holds test -e $state/raft),
 "removed": $(holds test -e $state/removed.json)

@@ -51,7 +51,7 @@ argument_specs:
         type: list
         elements: str
       quorate_replace_keepalived:
-        description: Stop and disable keepalived once clusterd holds the VIPs.
+        description: Take over from a running keepalived after the push.
         type: bool
         default: false
       quorate_upgrade_conditions:

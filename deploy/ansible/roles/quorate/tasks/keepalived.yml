@@ -15,8 +15,14 @@
       ansible.builtin.command: clusterctl take-over --timeout {{ quorate_timeout | int }}s
       changed_when: true
 
+    - name: Check whether the VIPs now depend on keepalived.service
+      ansible.builtin.stat:
+        path: /var/lib/quorate/follows-keepalived
+      register: _quorate_follows_result
+
     # take-over leaves a service alone that is enabled but not running.
     - name: Disable keepalived
       ansible.builtin.systemd:
         name: keepalived
         enabled: false
+      when: not _quorate_follows_result.stat.exists
