@@ -92,9 +92,11 @@ func writeNumber(path string, n int) error {
 	if err != nil {
 		return err
 	}
-	err = f.Truncate(0)
+	// Truncating first would empty the file for a moment, and a cluster member that reads keepalived's
+	// PID file just then would release its VIPs.
+	written, err := fmt.Fprintln(f, n)
 	if err == nil {
-		_, err = fmt.Fprintln(f, n)
+		err = f.Truncate(int64(written))
 	}
 	return errors.Join(err, f.Close())
 }
