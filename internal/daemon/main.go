@@ -216,7 +216,7 @@ func run(cmd *cobra.Command, s *settings) error {
 	if !s.dontFork {
 		return s.fork()
 	}
-	// Whoever reads the PID file may signal at once. A reload is not lost, because no worker has read the file yet.
+	// SIGHUP can arrive as soon as the PID file exists. It is safe to drop: no worker has started yet.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	host.NameProcess(filepath.Base(os.Args[0])) // after fork, the kernel calls it "exe"
 	s.warn(cmd.Flags(), log)

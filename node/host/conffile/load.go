@@ -148,7 +148,7 @@ func Load(path string, opt config.Options, kept Kept, log,
 		}
 		if err != nil {
 			cfg := goOn()
-			if cfg == nil && !full && found.HasErrors() && !asKeepalived { // somebody tries his old file
+			if cfg == nil && !full && found.HasErrors() && !asKeepalived { // probably written for keepalived
 				err = fmt.Errorf("%w. keepalived skips most invalid lines, but clusterd does not. To "+
 					"write a copy of the file without such lines, run clusterctl import %s --out NEW",
 					err, shellescape.Quote(cmp.Or(opt.ConfigID, "d1")+"="+path))
