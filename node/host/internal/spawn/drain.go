@@ -33,6 +33,7 @@ func init() {
 // Only the thread of the Spawner uses it.
 type drain struct {
 	socket *os.File // nil until the first script starts
+	pid    int
 }
 
 // hold passes the read end of a pipe to the drain process, which starts reading when release is
@@ -76,7 +77,7 @@ func (d *drain) restart() error {
 		return errors.Join(err, ours.Close())
 	}
 	go func() { _ = cmd.Wait() }()
-	d.socket = ours
+	d.socket, d.pid = ours, cmd.Process.Pid
 	return nil
 }
 

@@ -69,22 +69,6 @@ func TestBackgroundProgramOfAbandonedScript(t *testing.T) {
 	stillRuns()
 }
 
-// drainOf returns the drain process that a Spawner has started, or 0.
-func drainOf(s *spawn.Spawner) int {
-	entries, _ := os.ReadDir("/proc")
-	for _, e := range entries {
-		if hosttest.ReadAll("/proc/"+e.Name()+"/cmdline") != spawn.DrainName+"\x00" {
-			continue
-		}
-		pid, _ := strconv.Atoi(e.Name())
-		if strings.Contains(" "+hosttest.ReadAll("/proc/self/task/"+strconv.Itoa(s.Tid)+"/children"),
-			" "+e.Name()+" ") {
-			return pid
-		}
-	}
-	return 0
-}
-
 // The drain process keeps no pipe of a finished script, is replaced when it is killed, and exits
 // with its Spawner.
 func TestDrainProcess(t *testing.T) {
@@ -96,7 +80,7 @@ func TestDrainProcess(t *testing.T) {
 		if r := <-out; r.Detail != "exit 0: last line" {
 			t.Fatalf("%+v", r)
 		}
-		if drain = drainOf(s.Spawn); drain == 0 {
+		if drain = s.Spawn.DrainPid(); drain == 0 || syscall.Kill(drain, 0) != nil {
 			t.Fatal("no drain process")
 		}
 		return drain
@@ -106,11 +90,11 @@ func TestDrainProcess(t *testing.T) {
 		hosttest.Eventually(t, 10*time.Second, func() bool { return syscall.Kill(pid, 0) != nil },
 			func() string { return "the drain process still runs" })
 	}
-	hosttest.Eventually(t, 10*time.Second, func() bool { return drainOf(s.Spawn) == 0 },
-		func() string { return "an earlier test has left its drain process on this thread" })
 	first := run()
 	for range 30 {
-		run()
+		if run() != first {
+			t.Fatal("a script got a drain process of its own")
+		}
 	}
 	hosttest.Eventually(t, 10*time.Second, func() bool {
 		fds, _ := os.ReadDir("/proc/" + strconv.Itoa(first) + "/fd")

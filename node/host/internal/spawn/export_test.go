@@ -2,7 +2,12 @@ package spawn
 
 import "io"
 
-const DrainName = drainName
+// DrainPid returns the PID of the latest drain process, or 0 if none was started.
+func (s *Spawner) DrainPid() int {
+	pid := make(chan int)
+	s.tasks <- func() { pid <- s.drain.pid }
+	return <-pid
+}
 
 type Request = request
 
