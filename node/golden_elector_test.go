@@ -61,7 +61,7 @@ func (d *director) electorVerb(c *command) bool {
 			}
 		}
 		if !c.HasArg("forgetful") { // like release 25d85773
-			ev.Leases = d.leases
+			ev.Leases, ev.Scripts = d.leases, d.e.Scripts()
 		}
 		d.e = NewElector()
 		d.e.Step(d.now, ev)

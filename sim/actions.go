@@ -83,6 +83,9 @@ func (d *daemon) act(p *process, a node.Action) {
 			d.sharing.confirm(a.ID)
 		}
 	case node.Report:
+		if e, ours := p.m.(*node.Elector); ours {
+			d.passing = e.Scripts()
+		}
 		d.report(a.Entry)
 	default:
 		// A configuration may ask for what this kernel has not: mail, virtual MAC addresses.

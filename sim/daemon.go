@@ -61,7 +61,8 @@ type daemon struct {
 type runDir struct {
 	held    []node.Held
 	signed  map[string]time.Duration
-	alive   time.Duration // when the process last ran
+	passing map[string]bool // node.Recovered.Scripts
+	alive   time.Duration   // when the process last ran
 	reached []node.Reached
 	kept    node.RememberServices
 	leased  holder.Holding
@@ -186,7 +187,11 @@ func (d *daemon) start() {
 		d.proc.m = &frr{Machine: d.proc.m}
 	}
 	if len(d.held)+len(d.signed) > 0 { // first: what is fed counts as a sign of life
-		d.feed(node.Recovered{Alive: d.alive, Held: d.held, Signed: d.signed, Leases: d.leased})
+		found := node.Recovered{Alive: d.alive, Held: d.held, Signed: d.signed, Leases: d.leased}
+		if len(d.held) > 0 {
+			found.Scripts = d.passing
+		}
+		d.feed(found)
 	}
 	if d.probation > 0 {
 		d.feed(node.Probation{For: d.probation})

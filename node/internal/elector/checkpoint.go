@@ -255,7 +255,31 @@ func (e *Elector) Backups() (names []string) {
 	return names
 }
 
-// Moves counts the transitions of all instances. Backups changes only with it.
+// Scripts returns the verdicts of the scripts, for Recovered.
+func (e *Elector) Scripts() map[string]bool {
+	all := map[string]bool{}
+	for _, t := range e.trackers {
+		if h := t.Health(); t.script != nil && (h == vrrp.HealthGood || h == vrrp.HealthBad) {
+			all[t.script.Name] = h == vrrp.HealthGood
+		}
+	}
+	return all
+}
+
+// verdictsLast is how long after a worker's last sign of life its scripts' verdicts are trusted.
+const verdictsLast = 15 * time.Second
+
+// resumesScripts reports whether the scripts continue where the previous worker left them. Starting again would
+// move the VIP: init_fail would apply, a positive weight would be missing, and the first failure would count at once.
+// Without VIPs, Recovered has verdicts only after an upgrade.
+func (e *Elector) resumesScripts() bool {
+	if len(e.recovered.Held) == 0 {
+		return len(e.recovered.Scripts) > 0
+	}
+	return e.now-e.recovered.Alive < verdictsLast
+}
+
+// Moves counts the transitions of all instances and scripts. Backups and Scripts change only with it.
 func (e *Elector) Moves() uint64 { return e.moves }
 
 // staysBackup reports whether a starting instance was BACKUP before an upgrade. It is true only once.

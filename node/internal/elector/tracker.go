@@ -102,11 +102,17 @@ func (e *Elector) configureTrackers(c *config.Config) {
 		}
 		e.trackers = append(e.trackers, t)
 	}
+	resumes := e.resumesScripts()
 	for _, s := range c.Scripts {
+		t := &tracker{weight: s.Weight.V, reverse: s.Reverse, same: s.Command.Argv, script: s}
 		add(vrrp.TrackerConfig{Kind: vrrp.TrackScript, Name: s.Name, Rise: s.Rise.V, Fall: s.Fall.V,
-			InitFail: s.InitFail},
-			&tracker{weight: s.Weight.V, reverse: s.Reverse, same: s.Command.Argv, script: s})
+			InitFail: s.InitFail && !resumes}, t)
+		if good, known := e.recovered.Scripts[s.Name]; known && resumes && t.Tracker != nil {
+			t.Resume(good)
+			t.judged = true
+		}
 	}
+	e.recovered.Scripts = nil
 	var watch event.WatchTrackers
 	for _, f := range c.TrackFiles {
 		add(vrrp.TrackerConfig{Kind: vrrp.TrackFile, Name: f.Name},
@@ -218,6 +224,9 @@ func (e *Elector) scriptResult(ev event.ScriptResult) {
 // changed reports and applies a new verdict.
 func (t *tracker) changed(e *Elector) {
 	c := t.Config()
+	if t.script != nil {
+		e.moves++
+	}
 	if t.since = e.now; t.Health() == vrrp.HealthGood {
 		t.pushed = 0
 	}

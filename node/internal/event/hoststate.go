@@ -53,6 +53,8 @@ type Recovered struct {
 	Leases holder.Holding // its last RememberLeases
 	// Backups names the instances that were BACKUP before an upgrade. They do not notify that state again.
 	Backups []string
+	// Scripts has the last verdict of each vrrp_script that had one: true if it passed.
+	Scripts map[string]bool
 }
 
 // Probation reports, before the first Configure, that the previous workers crashed repeatedly. For the

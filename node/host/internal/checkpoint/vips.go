@@ -33,6 +33,7 @@ type VIPs struct {
 	left     string                                   // the previous worker's table
 	signed   atomic.Pointer[map[string]time.Duration] // node.Recovered.Signed, saved with the list
 	backups  atomic.Pointer[[]string]                 // node.Recovered.Backups, likewise
+	scripts  atomic.Pointer[map[string]bool]          // node.Recovered.Scripts, likewise
 }
 
 const beatSize = 8 // bytes of an instant
@@ -49,6 +50,7 @@ type heldFile struct {
 	Table   string                   `json:"firewall,omitempty"` // nftables table
 	Signed  map[string]time.Duration `json:"signed,omitempty"`
 	Backups []string                 `json:"backups,omitempty"`
+	Scripts map[string]bool          `json:"scripts,omitempty"`
 }
 
 // Open opens the checkpoint in a run directory.
@@ -98,6 +100,9 @@ func (c *VIPs) Recover() (node.Recovered, error) {
 	if supervisor.AfterUpgrade() { // after any other gap, the scripts may have missed a change
 		found.Backups = h.Backups
 	}
+	if supervisor.AfterUpgrade() || len(h.Held) > 0 { // otherwise there is no heartbeat to tell their age
+		found.Scripts = h.Scripts
+	}
 	var at [2 * beatSize]byte // what is missing is 0: it died before its first heartbeat, or is an older release
 	_, _ = c.alive.ReadAt(at[:], 0)
 	found.Alive = time.Duration(binary.LittleEndian.Uint64(at[:]))
@@ -129,6 +134,9 @@ func (c *VIPs) Save(held []node.Held) error {
 	}
 	if backups := c.backups.Load(); backups != nil {
 		f.Backups = *backups
+	}
+	if scripts := c.scripts.Load(); scripts != nil {
+		f.Scripts = *scripts
 	}
 	return supervisor.ReplaceJSON(c.path(), f)
 }
@@ -168,7 +176,8 @@ func (c *VIPs) Update(e *node.Elector) (held []node.Held, changed bool) {
 	if !c.dirty || now-c.listedAt < 10*c.listCost {
 		return nil, false
 	}
-	held, signed, backups := e.Held(), e.Signed(), e.Backups()
+	held, signed, backups, scripts := e.Held(), e.Signed(), e.Backups(), e.Scripts()
+	c.scripts.Store(&scripts)
 	c.backups.Store(&backups)
 	c.signed.Store(&signed)
 	c.dirty, c.holding = false, len(held) > 0
