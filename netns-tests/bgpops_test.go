@@ -3,11 +3,14 @@ package netnstests
 import (
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"quorate/internal/dropin"
 	"quorate/internal/lab"
 	"quorate/internal/routerlab"
 )
@@ -63,6 +66,7 @@ func TestBGPOperations(t *testing.T) {
 	w.comesToPrint(10*time.Second, "d1", "doctor", "generation 1", "!198.51.100.10", "!BGP", "!BFD", "!clusterbgp")
 	r.keepsRoute("an operation", func() {
 		testBGPDrains(w, r)
+		testBGPFollowsKeepalived(w, r)
 		w.write("bad.conf", strings.Replace(operatedConf, "secret", "wrong", 1))
 		w.prints("d2", "push bad.conf", 8, "d1: the BGP session with 192.168.2.1 is down", "password", "!d2: the BGP")
 		w.ctl("d1", "wait", "--for=healthy")
@@ -92,6 +96,16 @@ func (w *world) holdRouted(n int) (list lab.Conns) {
 		go c.Keep(w.ctx, time.Second)
 	}
 	return list
+}
+
+// testBGPFollowsKeepalived: a member whose keepalived service is stopped gets no share of the traffic.
+func testBGPFollowsKeepalived(w *world, r *bgpRouter) {
+	w.check(dropin.Follow(w.stateDir("d1"), filepath.Join(w.dir, "keepalived.pid")))
+	r.routesTo("d2")
+	w.comesToPrint(10*time.Second, "d2", "status", "d1 serves no VIPs until its keepalived service is started")
+	w.check(os.Remove(filepath.Join(w.stateDir("d1"), dropin.FollowsName)))
+	r.routesTo("d1", "d2")
+	w.ctl("d1", "wait", "--for=healthy")
 }
 
 func testBGPDrains(w *world, r *bgpRouter) {

@@ -147,7 +147,7 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 		err = host.RunChecker(ctx, host.CheckerConfig{Node: name, RunDir: s.runDir, Load: load, Conn: conn,
 			Generations: gens, Logger: log, Reload: reload,
 			BFD: s.checkOnly, Alone: s.file != "", Forced: s.namespace != "", Keep: s.keepIPVS, OpenIPVS: netns.OpenIPVS(table),
-			IPVSNamespace: table, Speaker: speaker,
+			IPVSNamespace: table, Speaker: speaker, Suspended: s.suspended(),
 			GCPercent: 25}) // most of its memory is the configuration, which stays
 	default:
 		return &exitError{exitFatal, fmt.Errorf("no such worker %q", s.worker)}

@@ -232,3 +232,20 @@ func FuzzReport(f *testing.F) {
 		s.stays(10*time.Second, bothActive)
 	})
 }
+
+// Unlike a drain, a suspension leaves no route of last resort, and does not wait for the traffic to end.
+func TestSuspendWithdraws(t *testing.T) {
+	s := newSite(t, activeConf)
+	s.d1.busy = true
+	s.step(s.d1, Suspend{true})
+	s.stays(5*time.Second, "stopped, active 100")
+	if len(s.d1.last.Local) != 1 {
+		t.Error("a suspended director no longer accepts the packets that are under way")
+	}
+	s.step(s.d2, Drain{true})
+	s.stays(15*time.Second, "stopped, drained 10100")
+	s.step(s.d2, Suspend{true})
+	s.stays(5*time.Second, "stopped, stopped")
+	s.step(s.d1, Suspend{})
+	s.after(0, "active 100, stopped")
+}

@@ -25,6 +25,7 @@ type Announcer struct {
 	health     map[netip.Addr]Health
 	unroutable []netip.Addr
 	drained    bool
+	suspended  bool
 	stopped    bool
 	uplink     uplink
 	sync       syncState
@@ -80,6 +81,8 @@ func (a *Announcer) Step(now time.Duration, ev Event) {
 		a.unroutable = ev.VIPs
 	case Drain:
 		a.drained = ev.On
+	case Suspend:
+		a.suspended = ev.On
 	case Sessions:
 		a.uplink.report(now, ev.List)
 	case Synced:
@@ -143,7 +146,7 @@ func (a *Announcer) recover(list []RouteStatus) {
 		r := a.newRoute(s)
 		r.local = s.Instance == "" && s.State != Unprogrammed
 		r.reach.partial = s.State == Partial
-		r.admitted = r.local && s.State != Starting && s.State != NoSession
+		r.admitted = r.local && s.State != Starting && s.State != NoSession && s.State != Stopped
 		a.sync.done = a.sync.done || r.admitted
 		switch {
 		case s.Isolated: // until a session is up, or the others have had time to report that they have none

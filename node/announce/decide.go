@@ -22,6 +22,9 @@ func (a *Announcer) decide(r *route) {
 		a.decideShared(r)
 	}
 	r.Isolated = a.IsolatedFor(r.VIP)
+	if a.suspended && r.Instance == "" { // the other routes follow their instances
+		r.State, r.Announced = Stopped, false
+	}
 	if a.stopped {
 		r.State, r.Announced = Leaving, false
 	}

@@ -23,6 +23,8 @@ type (
 	Unroutable struct{ VIPs []netip.Addr }
 	// Drain says whether an operator has drained this director.
 	Drain struct{ On bool }
+	// Suspend says whether the keepalived service that stands for this director's VIPs is stopped.
+	Suspend struct{ On bool }
 	// Sessions reports the state of all BGP sessions.
 	Sessions struct{ List []Session }
 	// Synced answers AwaitSync.
@@ -102,6 +104,7 @@ func (Owned) event()      {}
 func (Serving) event()    {}
 func (Unroutable) event() {}
 func (Drain) event()      {}
+func (Suspend) event()    {}
 func (Sessions) event()   {}
 func (Synced) event()     {}
 func (Packets) event()    {}

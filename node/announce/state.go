@@ -8,7 +8,7 @@ import (
 // State says whether this director should get a VIP's traffic, and if not, why.
 type State string
 
-// The states, from the most preferred route to the least. The last two are never announced.
+// The states, from the most preferred route to the least. The last three are never announced.
 const (
 	Active       State = "active"
 	Drained      State = "drained"
@@ -20,6 +20,7 @@ const (
 	Leaving      State = "leaving"
 	Standby      State = "standby"
 	Unprogrammed State = "unprogrammed"
+	Stopped      State = "stopped"
 )
 
 // Reason explains a state, with the director as the implied subject.
@@ -45,6 +46,8 @@ func (s State) Reason() string {
 		return "does not own the VIP"
 	case Unprogrammed:
 		return "has not installed the VIP and its services in the kernel"
+	case Stopped:
+		return "serves no VIPs until its keepalived service is started"
 	}
 	return "is in state " + string(s)
 }

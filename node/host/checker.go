@@ -23,6 +23,7 @@ type CheckerConfig struct {
 	Generations *generations.Dir
 	Logger      *slog.Logger
 	Reload      <-chan struct{}
+	Suspended   func() string
 	Forced      bool
 	Keep        bool // leave the services in the kernel at the end, for the next worker
 
@@ -56,7 +57,7 @@ func RunChecker(ctx context.Context, cfg CheckerConfig) error {
 	flush := prepare(&c)
 	defer flush()
 	return checkworker.Run(ctx, checkworker.Config{Config: c, BFD: cfg.BFD, Alone: cfg.Alone,
-		IPVSNamespace: cfg.IPVSNamespace, Speaker: cfg.Speaker})
+		IPVSNamespace: cfg.IPVSNamespace, Speaker: cfg.Speaker, Suspended: cfg.Suspended})
 }
 
 // Prober returns a function that runs one attempt of a check as the checker worker would, with the

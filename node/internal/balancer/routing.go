@@ -56,7 +56,7 @@ func (r *routing) step(ev announce.Event) {
 func routeEntry(c announce.Changed) event.Entry {
 	e := event.Entry{Instance: c.To.VIP.String(), From: string(c.From.State), To: string(c.To.State),
 		Warn: c.To.State == announce.NoServers || c.To.State == announce.Degraded ||
-			c.To.State == announce.Partial || c.To.State == announce.Unprogrammed}
+			c.To.State == announce.Partial || c.To.State == announce.Unprogrammed || c.To.State == announce.Stopped}
 	switch {
 	case !c.To.Announced && c.From.Announced:
 		e.Event, e.Detail = event.EventRouteWithdrawn, "route withdrawn"

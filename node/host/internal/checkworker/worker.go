@@ -33,6 +33,7 @@ type Config struct {
 	Alone         bool
 	IPVSNamespace string
 	Speaker       *supervisor.Conn
+	Suspended     func() string
 }
 
 const ipvsStop = 3 * time.Second // for removing the services at shutdown
