@@ -26,6 +26,8 @@ func (d *director) electorVerb(c *command) bool {
 		d.e.Step(d.now, Can{Fence: c.HasArg("fence"), Ask: c.HasArg("ask"),
 			Watch: c.HasArg("watch"), Seek: c.HasArg("seek"),
 			Lease: c.HasArg("lease")})
+	case "keepalived-service":
+		d.e.Step(d.now, Suspended{Why: map[string]string{"stopped": "keepalived is stopped"}[c.word(0)]})
 	case "unfenced":
 		d.e.Step(d.now, Unfenced{Yes: c.word(0) == "yes"})
 	case "own-host":

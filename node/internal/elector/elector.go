@@ -170,8 +170,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.overrides.set(ev.List)
 		e.applyOverrides()
 	case event.Suspended:
-		e.host.suspended = ev.Why
-		e.evaluate()
+		e.suspend(ev.Why)
 	case event.Shutdown:
 		e.shutdown()
 		e.wantLeases() // none, so that a successor need not wait for their end
@@ -313,6 +312,12 @@ func (e *Elector) notify(n event.Notify) {
 		!slices.Contains(e.recovered.Unfinished, n.Subject()) {
 		return
 	}
+	if e.host.suspended == "" { // a stopped keepalived runs no scripts
+		e.deliver(n)
+	}
+}
+
+func (e *Elector) deliver(n event.Notify) {
 	if len(n.Commands) > 0 || n.Fifo || n.Mail {
 		e.emit(n)
 	}

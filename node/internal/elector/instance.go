@@ -204,6 +204,7 @@ func (i *instance) evaluate(e *Elector) {
 		i.step(e, vrrp.SetPriority{Priority: sum.Priority, Detail: sum.Detail})
 	}
 	if !i.started {
+		inherited := len(i.host.state.Held()) > 0
 		i.started = true
 		i.updateMembers(e)
 		i.react(e, nil)
@@ -230,6 +231,9 @@ func (i *instance) evaluate(e *Elector) {
 		}
 		i.step(e, startup)
 		i.start.adopting, e.known = false, nothingKnown
+		if inherited && e.host.suspended != "" { // the previous worker ended before it saw the stop
+			e.notifyStop([]*instance{i})
+		}
 	}
 }
 
