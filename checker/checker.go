@@ -40,11 +40,25 @@ type Result struct {
 	Refusal Refusal // of a skipped check
 }
 
-// Refusal says why the script policy refused a program or a file. The zero value means that it did not.
+// Refusal says why the script policy or the host refused a program or a file. The zero value means that neither
+// did, as for a file that is missing.
 type Refusal struct {
 	Line   string `json:",omitempty"` // the policy line that would allow it
 	Broken string `json:",omitempty"` // the policy file, if it cannot be used
+
+	Obstacle Obstacle `json:",omitempty"`
 }
+
+// Obstacle is what keeps the host from starting a program that exists.
+type Obstacle string
+
+// The obstacles.
+const (
+	NotExecutable Obstacle = "not-executable" // for the user who runs it
+	NoInterpreter Obstacle = "no-interpreter"
+	NoUser        Obstacle = "no-user"  // or no group
+	Writable      Obstacle = "writable" // by others than root, which enable_script_security forbids
+)
 
 // RefusalOf returns the Refusal that an error carries.
 func RefusalOf(err error) Refusal {
@@ -54,13 +68,21 @@ func RefusalOf(err error) Refusal {
 	return Refusal{}
 }
 
-// Remedy returns the change to the policy, or "".
+// Remedy returns the change to the policy or the host, or "".
 func (r Refusal) Remedy() string {
 	switch {
 	case r.Line != "":
 		return `as root, add the line "` + r.Line + `" to the policy file`
 	case r.Broken != "":
 		return "as root, fix " + r.Broken
+	case r.Obstacle == NotExecutable:
+		return "make the file executable (chmod +x) for the script's user, on a file system without noexec"
+	case r.Obstacle == NoInterpreter:
+		return "install the interpreter, or correct the script's first line"
+	case r.Obstacle == NoUser:
+		return "create the user or group, or run the script as an existing one"
+	case r.Obstacle == Writable:
+		return "make the reported path owned and writable only by root (chown root, chmod go-w)"
 	}
 	return ""
 }

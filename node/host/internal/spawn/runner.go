@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/checker"
 	"quorate/config"
 	"quorate/internal/scriptpolicy"
 )
@@ -43,6 +44,8 @@ type reply struct {
 	Errno int    `json:",omitempty"`
 	Code  int
 	Text  string
+
+	Refusal checker.Refusal `json:",omitzero"` // the cause of Error
 }
 
 // runner is a client of the script runner.
@@ -85,10 +88,11 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) 
 		r.absent.Store(nil)
 		if first.Error != "" {
 			_ = conn.Close()
+			err = errors.New(first.Error)
 			if first.Errno != 0 {
-				return nil, &fs.PathError{Op: "fork/exec", Path: first.Path, Err: syscall.Errno(first.Errno)}
+				err = &fs.PathError{Op: "fork/exec", Path: first.Path, Err: syscall.Errno(first.Errno)}
 			}
-			return nil, errors.New(first.Error)
+			return nil, refused{err, first.Refusal}
 		}
 		p := &Process{by: s, PID: first.Pid, done: make(chan struct{})}
 		go func() {
@@ -212,7 +216,7 @@ func (s *Spawner) serve(conn *net.UnixConn) {
 		Identity{User: o.OwnUser, group: o.OwnGroup, Secure: o.Secure, umask: o.Umask, network: network})
 	_ = network.Close()
 	if err != nil {
-		r := reply{Error: err.Error()}
+		r := reply{Error: err.Error(), Refusal: checker.RefusalOf(err)}
 		if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "fork/exec" {
 			if no := syscall.Errno(0); errors.As(at.Err, &no) {
 				r.Path, r.Errno = at.Path, int(no)

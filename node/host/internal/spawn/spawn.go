@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/checker"
 	"quorate/config"
 	"quorate/internal/scriptpolicy"
 	"quorate/node/host/supervisor"
@@ -122,7 +123,7 @@ func Start(s *Spawner, c config.Command, extra []string, id Identity) (*Process,
 	}
 	cred, err := Credential(c, id)
 	if err != nil {
-		return nil, err
+		return nil, blocked(checker.NoUser, err)
 	}
 	argv, err := s.Policy.Admit(c.Argv, extra, cred)
 	if err != nil {
@@ -133,7 +134,8 @@ func Start(s *Spawner, c config.Command, extra []string, id Identity) (*Process,
 		// A bare name is looked up in PATH. If that fails, exec reports the error below.
 		if path, err := exec.LookPath(argv[0]); err == nil {
 			if err := scriptpolicy.Trusted(path); err != nil {
-				return nil, fmt.Errorf("enable_script_security forbids running this script as root: %w", err)
+				return nil, blocked(checker.Writable,
+					fmt.Errorf("enable_script_security forbids running this script as root: %w", err))
 			}
 		}
 	}
@@ -141,7 +143,7 @@ func Start(s *Spawner, c config.Command, extra []string, id Identity) (*Process,
 	if errors.Is(err, syscall.ENOEXEC) { // no #! line: use the shell, like system(3)
 		p, err = s.exec(append([]string{"/bin/sh"}, argv...), cred, id)
 	}
-	return p, err
+	return p, withObstacle(err)
 }
 
 // readable translates "</path" into a test of whether the user can open the file. keepalived passes
