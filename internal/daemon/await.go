@@ -12,7 +12,6 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"quorate/node/host/statedir"
-	"quorate/node/host/supervisor"
 )
 
 // isMember says whether clusterctl init or join was run for this state directory.
@@ -38,10 +37,8 @@ func (s *settings) awaitMembership(ctx context.Context, log *slog.Logger) (bool,
 	if s.isMember() {
 		return true, nil
 	}
-	sigs := make(chan os.Signal, 8)
-	signal.Notify(sigs, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2,
-		supervisor.SignalJSON, supervisor.SignalUpgrade)
-	defer signal.Stop(sigs)
+	idle := newIdler(log, func(syscall.Signal) {})
+	defer signal.Stop(idle.sigs)
 	words := []any{"state_dir", s.stateDir, "next",
 		"run clusterctl init (first director) or clusterctl join --address IP (the others); clusterd then " +
 			"continues automatically"}
@@ -57,28 +54,12 @@ func (s *settings) awaitMembership(ctx context.Context, log *slog.Logger) (bool,
 	s.started()
 	look := time.NewTicker(500 * time.Millisecond)
 	defer look.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return false, nil
-		case sig := <-sigs:
-			switch sig {
-			case syscall.SIGTERM, syscall.SIGINT:
-				log.Info("Stopping", "signal", sig.String())
-				return false, nil
-			case supervisor.SignalUpgrade:
-				binary, err := os.Executable()
-				if err == nil {
-					err = syscall.Exec(binary, os.Args, os.Environ())
-				}
-				log.Error("The upgrade failed; the old binary keeps running", "error", err)
-			}
-		case <-look.C:
-			if s.isMember() {
-				log.Info("This host is now a cluster member", "state_dir", s.stateDir)
-				_, _ = daemon.SdNotify(false, "STATUS=") // it waits no more
-				return true, nil
-			}
+	for idle.wait(ctx, look.C) {
+		if s.isMember() {
+			log.Info("This host is now a cluster member", "state_dir", s.stateDir)
+			_, _ = daemon.SdNotify(false, "STATUS=") // it waits no more
+			return true, nil
 		}
 	}
+	return false, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -28,9 +27,13 @@ func (s *settings) servedByMember() bool {
 // holdPlace is keepalived on a cluster member. The daemon runs in clusterd.service, and may own VIPs for as long
 // as this process lives. So stopping keepalived releases the VIPs, and the member keeps its vote.
 func (s *settings) holdPlace(ctx context.Context, log *slog.Logger) error {
-	sigs := make(chan os.Signal, 8)
-	signal.Notify(sigs, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2,
-		supervisor.SignalJSON, supervisor.SignalStatsClear, supervisor.SignalUpgrade)
+	idle := newIdler(log, func(sig syscall.Signal) {
+		if sig == syscall.SIGHUP {
+			log.Warn("A cluster member does not read "+s.file, "next", "to change the configuration: clusterctl edit")
+		} else {
+			s.relayDump(sig, log)
+		}
+	})
 	if err := dropin.Follow(s.stateDir, s.pidFile); err != nil {
 		return &exitError{exitFatal, err}
 	}
@@ -42,28 +45,8 @@ func (s *settings) holdPlace(ctx context.Context, log *slog.Logger) error {
 		"releases this host's VIPs until it is started again")
 	_, _ = daemon.SdNotify(false, daemon.SdNotifyReady+"\nSTATUS=clusterd.service runs the cluster's configuration")
 	s.started()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case sig := <-sigs:
-			switch sig {
-			case syscall.SIGTERM, syscall.SIGINT:
-				log.Info("Stopping", "signal", sig.String())
-				return nil
-			case syscall.SIGHUP:
-				log.Warn("A cluster member does not read "+s.file, "next", "to change the configuration: clusterctl edit")
-			case supervisor.SignalUpgrade:
-				binary, err := os.Executable()
-				if err == nil {
-					err = syscall.Exec(binary, os.Args, os.Environ())
-				}
-				log.Error("The upgrade failed; the old binary keeps running", "error", err)
-			default:
-				s.relayDump(sig.(syscall.Signal), log)
-			}
-		}
-	}
+	idle.wait(ctx, nil)
+	return nil
 }
 
 // forgetWorkers deletes the files of the standalone daemon that this process has been. The member has adopted its
