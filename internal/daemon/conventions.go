@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -48,8 +50,11 @@ func (s *settings) followKeepalived(f *pflag.FlagSet) {
 	}
 	namespace, instance := s.namespace, ""
 	if s.pidFile == "" || s.vrrpPID == "" || s.checkerPID == "" {
-		namespace, instance = pidKeywords(s.file)
+		namespace, instance = startingKeywords(s.file)
 		namespace = cmp.Or(s.namespace, namespace)
+	}
+	if s.upgrade && s.pidFile == "" {
+		s.pidFile = runningPIDFile(s.file, s.namespace)
 	}
 	if s.pidFile == "" { // otherwise the children's default files would belong to another daemon
 		s.pidFile = dropin.PIDPath(dropin.Name, namespace, instance)
@@ -71,6 +76,33 @@ func (s *settings) followKeepalived(f *pflag.FlagSet) {
 	}
 	s.note = dropin.Note{ID: d.ID, PID: os.Getpid(), PIDFile: s.pidFile, Namespace: namespace, RunDir: s.runDir}
 	s.note.File, _ = filepath.Abs(s.file)
+}
+
+// keywordsEnv holds the result of pidKeywords at the daemon's start, as NAMESPACE/INSTANCE.
+const keywordsEnv = "QUORATE_PID_KEYWORDS"
+
+// startingKeywords is pidKeywords for the file as it was when the daemon started. So an edit moves neither the PID
+// files nor the run directory, which the workers and the supervisor's successor after an upgrade must find.
+func startingKeywords(path string) (namespace, instance string) {
+	namespace, instance, known := strings.Cut(os.Getenv(keywordsEnv), "/")
+	if !known {
+		namespace, instance = pidKeywords(path)
+		_ = os.Setenv(keywordsEnv, namespace+"/"+instance) // the name and value are valid
+	}
+	return namespace, instance
+}
+
+// runningPIDFile returns the PID file of the only daemon that runs a configuration file, or "". namespace is the
+// value of -s.
+func runningPIDFile(file, namespace string) string {
+	file, _ = filepath.Abs(file)
+	list := slices.DeleteFunc(dropin.List(dropin.RunRoot), func(n dropin.Note) bool {
+		return n.File != file || namespace != "" && n.Namespace != namespace
+	})
+	if len(list) != 1 {
+		return ""
+	}
+	return list[0].PIDFile
 }
 
 // pidKeywords returns the values of net_namespace and instance in a main file, which change the PID files' names.
