@@ -55,6 +55,13 @@ func (p *patient) checkOthers() {
 			"clusterd died and left behind nftables rules that block the VIPs").Why =
 			p.OtherVRRP + " cannot serve those VIPs on this host"
 	}
+	for _, table := range abandonedFences(p.Firewall) {
+		f := p.add(Critical, fmt.Sprintf("nft delete table arp %[1]s; nft delete table inet %[1]s", table),
+			"a daemon that ran under the name keepalived died and left behind nftables rules that block its VIPs")
+		f.Why = p.OtherVRRP + " may be unable to serve those VIPs on this host"
+		f.Note = "first remove those VIPs from the interfaces, unless a running daemon owns them; or start the " +
+			"dead daemon again instead"
+	}
 	if p.runsNothing() || p.Running == nil {
 		return // the other daemon serves until clusterd does
 	}
