@@ -23,7 +23,14 @@ func testKeepalivedToCluster(t *testing.T, dist string) {
 		}
 		h.must("d1", "clusterctl status | grep 192.168.2.240 && clusterctl daemons | grep /run/keepalived.pid")
 		h.must("d2", "clusterctl init --convert --address 192.168.2.211 -o json >created")
-		h.must("d1", `sed -n 's/.*"token": *"\([^"]*\)".*/\1/p' created | clusterctl join --convert --address 192.168.2.210`)
+		const join = `sed -n 's/.*"token": *"\([^"]*\)".*/\1/p' created | clusterctl join --convert --address 192.168.2.210`
+		// The first attempt fails after the join, because the file names a missing interface.
+		h.must("d1", "cp /etc/keepalived/keepalived.conf good.conf && "+
+			`sed -i 's/advert_int 1/&\n track_interface {\n eth9\n }/' /etc/keepalived/keepalived.conf`)
+		h.must("d1", "! "+join+" 2>refused && cat refused && grep eth9 refused && ! grep 'install the package' refused")
+		h.must("d1", `timeout 20 sh -c 'until clusterctl status -o json | grep "join --convert has not"; do sleep 0.2; done'`)
+		h.must("d1", "! clusterctl status | grep quorate-keepalived && cp good.conf /etc/keepalived/keepalived.conf")
+		h.must("d1", join)
 		h.must("d2", "clusterctl wait --for=healthy && clusterctl init --convert --address 192.168.2.211 | grep unchanged")
 		for _, d := range []string{"d1", "d2"} {
 			h.must(d, "systemctl is-active keepalived && [ $(pgrep -cx keepalived) = 1 ]")
@@ -34,6 +41,7 @@ func testKeepalivedToCluster(t *testing.T, dist string) {
 	h.must("d1", "systemctl mask --now nginx")
 	h.must("client", "bash pair.sh await d2")
 	h.must("d1", "timeout 20 sh -c 'until clusterctl status | grep \"keepalived is stopped\"; do sleep 0.2; done'")
+	h.must("d1", "timeout 20 sh -c 'until grep \"d1 stop\" notified; do sleep 0.2; done' && ! grep FAULT notified")
 	h.must("d2", "clusterctl wait --for=quorum")
 	h.must("d1", "systemctl unmask nginx && systemctl start nginx keepalived")
 	h.must("client", "bash pair.sh await d1")

@@ -24,7 +24,8 @@ func Follow(stateDir, pidFile string) error {
 	}
 	defer func() { _ = os.Remove(f.Name()) }()
 	_, err = f.WriteString(pidFile)
-	for _, step := range []func() error{f.Sync, f.Close, func() error { return os.Rename(f.Name(), path) }} {
+	readable := func() error { return f.Chmod(0o644) } // the cluster worker is not root
+	for _, step := range []func() error{readable, f.Sync, f.Close, func() error { return os.Rename(f.Name(), path) }} {
 		if err == nil {
 			err = step()
 		}

@@ -8,12 +8,18 @@ import (
 	"quorate/internal/dropin"
 	"quorate/internal/scriptpolicy"
 	"quorate/node/host/generations"
+	"quorate/node/host/statedir"
 	"quorate/node/host/stopscan"
 )
 
-// StopWorks reports whether stopping keepalived releases the VIPs of this daemon. gens is nil without a cluster.
+// StopWorks reports whether stopping keepalived releases the VIPs of this daemon, or will once the member has
+// taken over from the package's keepalived. gens is nil without a cluster.
 func StopWorks(gens *generations.Dir) bool {
-	return dropin.Current().AsKeepalived() || gens != nil && dropin.Follows(filepath.Dir(gens.Path)) != ""
+	if dropin.Current().AsKeepalived() || gens == nil {
+		return dropin.Current().AsKeepalived()
+	}
+	stateDir := filepath.Dir(gens.Path)
+	return dropin.Follows(stateDir) != "" || statedir.Unfinished(stateDir).WillFollow
 }
 
 // Stops finds the tracked scripts that stop keepalived. It leaves out those that the policy forbids: they never

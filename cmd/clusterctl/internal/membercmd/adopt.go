@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"quorate/config"
 	"quorate/config/diff"
 	"quorate/internal/console"
+	"quorate/internal/dropin"
 	"quorate/node/host/conffile"
 	"quorate/node/host/statedir"
 )
@@ -29,6 +31,8 @@ type adoption struct {
 	c    *cli.Session
 	name string // of this director
 	file string // keepalived's; empty if an earlier command has finished
+
+	record statedir.Conversion
 }
 
 const adoptedMain = "keepalived.conf"
@@ -51,6 +55,7 @@ func planAdoption(c *cli.Session, name string, unrestricted bool) (*adoption, er
 			"keepalived (pid %d)", k.PID).WithHint("systemctl enable --now clusterd")
 	}
 	a := &adoption{c: c, name: name, file: k.File}
+	a.record.WillFollow = slices.ContainsFunc(dropin.List(dropin.RunRoot), func(n dropin.Note) bool { return n.PID == k.PID })
 	text, err := a.merge(api.Generation{}, nil)
 	if err != nil || unrestricted {
 		return a, err
@@ -76,6 +81,9 @@ func planJoinAdoption(c *cli.Session, o enroll.JoinOptions, convert bool) (*adop
 	a, err := planAdoption(c, o.Name, false)
 	if a == nil && err == nil {
 		return nil, console.Usagef("--convert: no keepalived runs on this host; to join anyway, omit --convert")
+	}
+	if a != nil {
+		a.record.Joins = true
 	}
 	return a, err
 }
@@ -118,6 +126,9 @@ func (a *adoption) merge(active api.Generation, others []string) (string, error)
 func (a *adoption) run(ctx context.Context) error {
 	if a.file == "" {
 		return nil
+	}
+	if err := statedir.BeginConversion(api.StateDirInUse(a.c.Socket), a.record); err != nil {
+		return fmt.Errorf("keepalived keeps running: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*cmp.Or(a.c.Timeout, cli.DefaultTimeout))
 	defer cancel()

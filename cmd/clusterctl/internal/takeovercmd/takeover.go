@@ -22,6 +22,7 @@ import (
 	"quorate/internal/pulse"
 	"quorate/node/host/beside"
 	"quorate/node/host/proc"
+	"quorate/node/host/statedir"
 )
 
 const (
@@ -137,6 +138,9 @@ func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
 	}
 	if err == nil {
 		h.awaitNoticed(ctx)
+		if _, file, stateDir := control.ReadLock(h.runDir); file == "" && stateDir != "" {
+			statedir.EndConversion(stateDir)
+		}
 	}
 	return result{"taken-over", k.PID}, err
 }

@@ -1,10 +1,14 @@
 package vrrpworker
 
 import (
+	"path/filepath"
+	"slices"
+
 	"quorate/config"
 	"quorate/internal/dropin"
 	"quorate/node"
 	"quorate/node/host/beside"
+	"quorate/node/host/statedir"
 )
 
 // tellOthers gives the machine the other VRRP daemons on this host, if there are any. Under the name keepalived,
@@ -21,4 +25,22 @@ func (w *worker) tellOthers(step func(node.Event), c *config.Config) {
 	}
 	step(node.Shared{With: string(w.others)})
 	step(runs)
+}
+
+// adviseConversion corrects the remedy for a keepalived that init or join has yet to replace. The cluster may lack
+// this host's configuration until then, and a push of this host's file would replace that of the other directors.
+func (w *worker) adviseConversion(list []node.Condition) []node.Condition {
+	at := slices.IndexFunc(list, func(c node.Condition) bool { return c.Kind == node.EventVRRPOtherDaemon && c.Case != "" })
+	if at < 0 || w.cfg.Generations == nil {
+		return list
+	}
+	if c := statedir.Unfinished(filepath.Dir(w.cfg.Generations.Path)); c.Begun {
+		command := "clusterctl init --convert"
+		if c.Joins {
+			command = "clusterctl join --convert"
+		}
+		list[at].Todo = command + " has not finished on that host. If it failed, keep " +
+			"keepalived running, fix the cause and repeat the command"
+	}
+	return list
 }

@@ -12,6 +12,7 @@ import (
 	"quorate/node/host/generations"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/judge"
+	"quorate/node/host/statedir"
 )
 
 func TestScriptThatStopsKeepalived(t *testing.T) {
@@ -41,7 +42,18 @@ func TestScriptThatStopsKeepalived(t *testing.T) {
 		t.Fatalf("conditions: %+v", c)
 	}
 
+	for follows, want := range map[bool]int{false: 1, true: 0} {
+		hosttest.Must(t, statedir.BeginConversion(dir, statedir.Conversion{WillFollow: follows}))
+		if w.judgeStoppers(); len(w.stoppers.conditions) != want {
+			t.Errorf("a member that will follow keepalived (%t) reports %+v", follows, w.stoppers.conditions)
+		}
+	}
+	statedir.EndConversion(dir)
+
 	hosttest.Must(t, dropin.Follow(dir, dropin.PIDFile))
+	if st, err := os.Stat(filepath.Join(dir, dropin.FollowsName)); err != nil || st.Mode()&0o004 == 0 {
+		t.Errorf("the cluster worker, which checks pushes and is not root, cannot read %s: %v", dropin.FollowsName, err)
+	}
 	if w.judgeStoppers(); len(w.stoppers.conditions) != 0 {
 		t.Errorf("a member that follows keepalived reports %+v", w.stoppers.conditions)
 	}
