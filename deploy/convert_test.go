@@ -9,6 +9,7 @@ import (
 // keepalived, must move the VIP afterwards too.
 func testKeepalivedToCluster(t *testing.T, dist string) {
 	h := keepalivedPair(t, dist)
+	h.must("d1", "bash pair.sh repack")
 	// With unicast, the first director's file is wrong for the second one, which runs it for a moment.
 	for d, addrs := range map[string][2]int{"d1": {210, 211}, "d2": {211, 210}} {
 		h.must(d, fmt.Sprintf(`sed -i 's/advert_int 1/&\n unicast_src_ip 192.168.2.%d\n unicast_peer {\n 192.168.2.%d\n }/' `+
@@ -43,11 +44,32 @@ func testKeepalivedToCluster(t *testing.T, dist string) {
 	h.must("d1", "timeout 20 sh -c 'until clusterctl status | grep \"keepalived is stopped\"; do sleep 0.2; done'")
 	h.must("d1", "timeout 20 sh -c 'until grep \"d1 stop\" notified; do sleep 0.2; done' && ! grep FAULT notified")
 	h.must("d2", "clusterctl wait --for=quorum")
-	h.must("d1", "systemctl unmask nginx && systemctl start nginx keepalived")
+	h.must("d1", "systemctl unmask nginx && systemctl start nginx && dpkg -i quorate-keepalived_*.deb")
+	h.must("d1", "! systemctl is-active keepalived && systemctl start keepalived") // an upgrade keeps it stopped
 	h.must("client", "bash pair.sh await d1")
 
 	h.must("d1", "kill -USR1 $(cat /run/keepalived.pid) && "+
 		"timeout 20 sh -c 'until grep \"State = MASTER\" /tmp/keepalived.data; do sleep 0.2; done'")
 	h.must("d1", "kill -KILL $(cat /run/keepalived.pid)")
 	h.must("client", "bash pair.sh await d2")
+
+	// The package is installed on a host that is a member already.
+	h.must("d1", "dpkg --purge quorate-keepalived && ! systemctl is-enabled keepalived")
+	h.must("client", "bash pair.sh await d1")
+	h.quietly(func() {
+		h.must("d1", "dpkg -i quorate-keepalived_*.deb && systemctl is-enabled keepalived && clusterctl wait --for=healthy")
+	})
+	h.must("d1", "systemctl stop keepalived")
+	h.must("client", "bash pair.sh await d2")
+	h.must("d1", "systemctl start keepalived")
+	h.must("client", "bash pair.sh await d1")
+
+	// The way back, as in the manual.
+	h.must("client", "bash pair.sh begin")
+	for _, d := range []string{"d2", "d1"} {
+		h.must(d, "clusterctl render --show-secrets >active.conf && mv active.conf /etc/keepalived/keepalived.conf")
+		h.must(d, "apt-get install -y ./keepalived.deb && systemctl enable --now keepalived && sleep 5")
+		h.must(d, "systemctl disable --now clusterd")
+	}
+	h.must("client", "sleep 5 && bash pair.sh end d1")
 }

@@ -43,6 +43,7 @@ await) # HOST
 	timeout 60 sh -c "until curl -sm1 $vip | grep -x $2; do sleep 0.1; done"
 	;;
 begin)
+	rm -f /run/end
 	systemd-run --unit client sh -c "until [ -e /run/end ]; do curl -sm3 $vip || echo lost; sleep 0.05; done >/run/answers"
 	;;
 end) # HOST, which must have given every answer

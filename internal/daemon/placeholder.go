@@ -43,7 +43,7 @@ func (s *settings) holdPlace(ctx context.Context, log *slog.Logger) error {
 	}
 	log.Info("This host is a cluster member, so clusterd.service runs the configuration. Stopping keepalived " +
 		"releases this host's VIPs until it is started again")
-	_, _ = daemon.SdNotify(false, daemon.SdNotifyReady+"\nSTATUS=clusterd.service runs the cluster's configuration")
+	_, _ = daemon.SdNotify(false, daemon.SdNotifyReady+"\nSTATUS=cluster member: VIPs need clusterd.service too")
 	s.started()
 	idle.wait(ctx, nil)
 	return nil

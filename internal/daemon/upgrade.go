@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"quorate/internal/dropin"
 	"quorate/node/host"
 	"quorate/node/host/clock"
 	"quorate/node/host/statedir"
@@ -31,6 +32,9 @@ func (s *settings) replaceRunning(ctx context.Context) (failure error) {
 	switch used, err := s.inUse(); {
 	case err != nil:
 		return refuse("%w", err)
+	case !used && dropin.Current().AsKeepalived():
+		return refuse("keepalived is not running here: %s is not locked\n  remedy: start keepalived, or specify "+
+			"its PID file with -p. To upgrade a cluster member, run: clusterd --upgrade", s.lockPath())
 	case !used:
 		return refuse("clusterd is not running here: %s is not locked\n  remedy: start clusterd, or "+
 			"specify its run directory with --run-dir", s.lockPath())

@@ -25,7 +25,7 @@ const Code = "script-stops-keepalived"
 
 // Remedy says what to do about a Stop.
 const Remedy = "make the script exit with a non-zero status instead (without a weight, that releases the VIPs), " +
-	"or install the package quorate-keepalived"
+	"or install the package quorate-keepalived and start keepalived.service"
 
 // Stop is a command of a vrrp_script that stops keepalived.
 type Stop struct {

@@ -136,7 +136,10 @@ func (a *adoption) run(ctx context.Context) error {
 	defer cl.Close()
 	var st *health.Status
 	if err := cli.Await(ctx, cl, func(now *health.Status) string {
-		if st = now; !st.Quorum || slices.ContainsFunc(st.Nodes, func(n health.NodeLine) bool {
+		if st = now; !st.Quorum && len(st.Nodes) > 1 {
+			return "the cluster has no quorum: start the other members, then repeat this command"
+		}
+		if !st.Quorum || slices.ContainsFunc(st.Nodes, func(n health.NodeLine) bool {
 			return n.Name == a.name && (n.Role == "learner" || st.Generation == 0 && n.State != "ready")
 		}) {
 			return "clusterd is not running as a cluster member yet"

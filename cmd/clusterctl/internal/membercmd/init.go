@@ -165,7 +165,7 @@ func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open fun
 		plan = new(o.Backup.Plan(o.Now))
 		showRestored(c, o.Backup, plan, res.Unfit)
 	}
-	return showCreated(c, res, o, next(), plan)
+	return showCreated(c, res, o, next(), plan, adopt != nil)
 }
 
 func addressRequired(command, example string) error {
@@ -187,7 +187,8 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 }
 
 // showCreated describes the new cluster, and how the next director joins.
-func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, next string, plan *backup.Plan) error {
+func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, next string, plan *backup.Plan,
+	adopted bool) error {
 	id := res.Identity
 	return c.Print(struct {
 		Result       string          `json:"result"`
@@ -215,13 +216,17 @@ func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, n
 		if _, p, err := net.SplitHostPort(id.Address); err == nil && p != identity.DefaultPort {
 			port = ":" + p
 		}
+		join := "clusterctl join"
+		if adopted {
+			join += " --convert"
+		}
 		if o.Secret != "" {
-			console.Say(w, "  clusterctl join --name NAME --address IP%v --member %s --secret-file FILE\n", port,
+			console.Say(w, "  %s --name NAME --address IP%v --member %s --secret-file FILE\n", join, port,
 				shellescape.Quote(id.Address))
 			console.Say(w, "the join secret is valid until %s\n", res.Expires.Format(expiryLayout))
 			return
 		}
-		console.Say(w, "  clusterctl join --name NAME --address IP%v\n", port)
+		console.Say(w, "  %s --name NAME --address IP%v\n", join, port)
 		console.Say(w, "enter this token when asked (valid until %s):\n  %s\n",
 			res.Expires.Format(expiryLayout), res.Token)
 		console.Say(w, "to add another director: clusterctl member add\n")
