@@ -137,7 +137,7 @@ func dumpAndFifo(t *testing.T) {
 	}
 	for _, d := range daemons {
 		w.eventually(10*time.Second, "all instances are MASTER", func() string {
-			return lacks(d.read("fifo.log"), `"A" MASTER`, `"G" MASTER`)
+			return lacks(d.read("fifo.log"), `"A" MASTER`, `"D" MASTER`, `"G" MASTER`)
 		})
 		d.signal(syscall.SIGUSR1)
 		w.eventually(5*time.Second, "the dump", func() string { return lacks(d.read("keepalived.data"), "Track file =") })

@@ -20,9 +20,13 @@ type dataFile struct {
 	Snapshot
 }
 
-func (f dataFile) section(name string)             { fmt.Fprintf(f.out, "------< %s >------\n", name) }
-func (f dataFile) object(kind, name string)        { fmt.Fprintf(f.out, " %s = %s\n", kind, name) }
-func (f dataFile) line(format string, args ...any) { fmt.Fprintf(f.out, "   "+format+"\n", args...) }
+func (f dataFile) section(name string)      { fmt.Fprintf(f.out, "------< %s >------\n", name) }
+func (f dataFile) object(kind, name string) { fmt.Fprintf(f.out, " %s = %s\n", kind, name) }
+
+// line writes a value. A line break in it would end the object for a reader.
+func (f dataFile) line(format string, args ...any) {
+	fmt.Fprintf(f.out, "   %s\n", strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", " "))
+}
 
 func (f dataFile) list(title string, items []string) {
 	if len(items) > 0 {
@@ -88,10 +92,7 @@ func (f dataFile) instance(d node.Detail) {
 	f.line("Last transition = %.6f (%s)", o.LastTransition,
 		clock.Wall(d.Changed).Format("Mon Jan _2 15:04:05.000000 2006"))
 	f.line("Master down timer = %d usecs", d.MasterDown.Microseconds())
-	if o.VMAC != "" {
-		f.line("Use VMAC, i/f name %s, xmit_base = %t", o.VMAC, c.VMACXmitBase.V)
-	}
-	f.line("Interface = %s", o.Interface)
+	f.device(d)
 	if d.Status.Source.IsValid() {
 		f.line("Using src_ip = %s", d.Status.Source)
 	}
@@ -145,6 +146,21 @@ func (f dataFile) instance(d node.Detail) {
 		}
 	}
 	f.line("Notify priority changes = %t", c.NotifyPriority.V)
+}
+
+// device describes an instance's interface. An exporter uses the whole value of Interface as a label.
+func (f dataFile) device(d node.Detail) {
+	c := d.Config
+	if d.VMAC == "" {
+		f.line("Interface = %s", c.Interface.V)
+		return
+	}
+	kind := "ipvlan"
+	if c.UseVMAC == nil || c.UseVMAC.IPVLAN == "" {
+		kind = "vmac"
+		f.line("Use VMAC, i/f name %s, is_up = true, xmit_base = %t", d.VMAC, c.VMACXmitBase.V)
+	}
+	f.line("Interface = %s, %s on %s%s", d.VMAC, kind, c.Interface.V, either(c.VMACXmitBase.V, ", xmit base i/f", ""))
 }
 
 func (f dataFile) scriptWeights() map[string]defaults {

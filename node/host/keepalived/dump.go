@@ -133,7 +133,7 @@ func dataOf(d node.Detail) dataJSON {
 	o := dataJSON{
 		Name: c.Name, DontTrackPrimary: bit[c.DontTrackPrimary.V],
 		SkipCheckAdvAddr: bit[c.SkipCheckAdvAddr.V], StrictMode: bit[c.Strict.V],
-		Interface: c.Interface.V, LastTransition: float64(clock.Wall(d.Changed).UnixMicro()) / 1e6,
+		Interface: cmp.Or(d.VMAC, c.Interface.V), LastTransition: float64(clock.Wall(d.Changed).UnixMicro()) / 1e6,
 		GARPDelay: c.GARPMasterDelay.V.Seconds(), GARPRefresh: c.GARPMasterRefresh.V.Seconds(),
 		GARPRepeat:        c.GARPMasterRepeat.V,
 		GARPRefreshRepeat: c.GARPMasterRefreshRepeat.V, GARPLowerDelay: c.GARPLowerPrioDelay.V.Seconds(),
@@ -151,9 +151,6 @@ func dataOf(d node.Detail) dataJSON {
 		VIPs: addressLines(d, c.VIPs, 0), EVIPs: addressLines(d, c.ExcludedVIPs, len(c.VIPs)),
 		VRoutes: rtnetlink.RouteLines(c.VirtualRoutes), VRules: rtnetlink.RuleLines(c.VirtualRules),
 		VMAC: d.VMAC,
-	}
-	if d.VMAC != "" && !c.VMACXmitBase.V {
-		o.Interface = d.VMAC
 	}
 	for _, t := range c.TrackIfaces {
 		o.TrackIfaces = append(o.TrackIfaces, t.V)

@@ -80,7 +80,8 @@ func parseDump(text string) (list []instance) {
 		case i == nil:
 		case key == "State" && i.state == "":
 			i.state, _, _ = strings.Cut(value, " ")
-		case key == "Interface" && i.iface == "": // "eth0" or "vrrp.5, vmac on eth0"
+		case key == "Interface" && i.iface == "": // "eth0" or "vrrp.5, vmac on eth0, xmit base i/f"
+			value = strings.TrimSuffix(value, ", xmit base i/f")
 			i.iface = value[strings.LastIndexByte(value, ' ')+1:]
 		case key == "Virtual Router ID":
 			i.vrid, _ = strconv.Atoi(value)
