@@ -43,12 +43,15 @@ type Config struct {
 	SetError  func(key string, err error) // receives host errors and their recovery
 	RunDir    string                      // where changed settings are saved; empty: nowhere
 	Namespace string                      // of IPVS; empty: the current one
+	// HasSibling reports whether another quorate daemon may rely on the same sysctls. It may be nil.
+	HasSibling func() bool
 }
 
 // New starts a Queue.
 func New(cfg Config) *Queue {
 	q := &Queue{cfg: cfg, tuning: newTuning(cfg.Log, cfg.RunDir, cfg.Namespace),
 		kick: make(chan struct{}, 1), done: make(chan struct{})}
+	q.tuning.hasSibling = cfg.HasSibling
 	go q.work()
 	return q
 }

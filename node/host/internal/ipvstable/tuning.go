@@ -26,6 +26,8 @@ type tuning struct {
 	root string                   // /proc/sys, except in tests
 	kept tunedFile
 	must []node.Sysctl // see enforce
+
+	hasSibling func() bool // see Config
 }
 
 // tunedFile holds the previous values.
@@ -68,12 +70,25 @@ func (t *tuning) apply(b ipvs.Backend, a node.TuneIPVS) error {
 		}
 		return nil
 	}
+	if a.Restore && t.siblingBalances(b) {
+		return errors.Join(t.restoreTimeouts(b), t.save())
+	}
 	if a.Restore {
 		return errors.Join(t.restoreTimeouts(b), t.in(func() error {
 			return t.restoreSysctls(func(string) bool { return true })
 		}), t.save())
 	}
 	return errors.Join(t.setTimeouts(b, a.Timeouts), t.in(func() error { return t.setSysctls(a.Sysctls) }))
+}
+
+// siblingBalances reports whether another daemon's services still need the sysctls. That daemon found them set,
+// and would not set them again.
+func (t *tuning) siblingBalances(b ipvs.Backend) bool {
+	if t.hasSibling == nil || !t.hasSibling() {
+		return false
+	}
+	table, err := b.Table()
+	return err == nil && len(table) > 0
 }
 
 // enforce sets the sysctls again that must have their value, and reports whether any had another.
