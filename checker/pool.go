@@ -13,6 +13,8 @@ type PoolConfig struct {
 	Sorry        bool // there is a sorry server, which answers while the quorum is lost
 	SorryInhibit bool // it stays in the table with weight 0 while it is not wanted
 	Servers      []ServerConfig
+	// HadQuorum starts the pool as one that has had its quorum, which the hysteresis may then keep.
+	HadQuorum bool
 
 	// Of ours; 0: off.
 	PanicThreshold int           // percent of the servers that keep their clients even when their checks fail
@@ -192,8 +194,12 @@ func (p *Pool) configure(ev Configure) {
 	p.cfg.Hysteresis = max(0, min(p.cfg.Hysteresis, p.cfg.Quorum-1))
 	if !p.begun {
 		p.begun = true
-		p.primary = p.live(false) >= p.cfg.Quorum
-		p.held = p.primary || p.live(true) >= p.cfg.Quorum
+		need := p.cfg.Quorum
+		if p.cfg.HadQuorum {
+			need -= p.cfg.Hysteresis
+		}
+		p.primary = p.live(false) >= need
+		p.held = p.primary || p.live(true) >= need
 	}
 }
 

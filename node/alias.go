@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/ipvs"
 	"quorate/node/internal/admission"
 	"quorate/node/internal/balancer"
 	"quorate/node/internal/elector"
@@ -341,6 +342,11 @@ func OpsFailed(err error) Event {
 // ServiceName calls [vserver.ServiceName].
 func ServiceName(v *config.VirtualServer) string {
 	return vserver.ServiceName(v)
+}
+
+// Frontends calls [vserver.Frontends].
+func Frontends(v *config.VirtualServer, groups []*config.ServerGroup) []ipvs.Service {
+	return vserver.Frontends(v, groups)
 }
 
 // The elector.

@@ -130,7 +130,13 @@ func (d *director) balancerVerb(c *command) bool {
 		}
 		table, _ := d.kernel.Table()
 		if c.HasArg("keepalived") {
-			d.s.Step(d.now, KeepalivedBalances{Table: table})
+			ev := KeepalivedBalances{Table: table}
+			for _, e := range table {
+				if c.HasArg("maintains") {
+					ev.Maintained = append(ev.Maintained, e.Service.Key)
+				}
+			}
+			d.s.Step(d.now, ev)
 		} else {
 			d.s.Step(d.now, TableRead{Table: table})
 		}

@@ -77,7 +77,7 @@ var layer = map[string][]string{
 		"node/host/netns", "node/host/rtnetlink", "node/host/supervisor"},
 	"node/host/agentx": {"internal/pulse"},
 	"node/host/beside": {"config", "node/host/conffile", "node", "node/host/clock", "node/host/frame", "node/host/proc",
-		"node/host/rtnetlink", "vrrp"},
+		"internal/dropin", "ipvs", "node/host/rtnetlink", "vrrp"},
 	"node/host/bfd": {"node/host/supervisor", "bfd", "config", "node", "node/host/clock", "node/host/numbers", "vrrp"},
 	"node/host/keepalived": {"node/host/agentx", "node/host/clock", "ipvs", "node/host/rtnetlink", "node",
 		"config", "vrrp"},

@@ -1,13 +1,14 @@
 package beside
 
 import (
-	"fmt"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
 
 	"quorate/config"
+	"quorate/internal/dropin"
+	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/host/conffile"
 	"quorate/node/host/proc"
@@ -16,11 +17,17 @@ import (
 // Config returns what can be understood of a keepalived's configuration, which may have errors. It is empty if
 // the file cannot be read.
 func Config(k proc.Keepalived, opt config.Options) *config.Config {
+	c, _ := read(k, opt)
+	return c
+}
+
+func read(k proc.Keepalived, opt config.Options) (c *config.Config, valid bool) {
 	opt.ConfigID = k.ConfigID
-	if c, _ := config.ParseAsKeepalived(k.File, rooted(k.Root()), opt); c != nil {
-		return c
+	c, found := config.ParseAsKeepalived(k.File, rooted(k.Root()), opt)
+	if c == nil {
+		return &config.Config{}, false
 	}
-	return &config.Config{}
+	return c, !found.HasErrors()
 }
 
 // Routers returns the virtual routers of the keepaliveds that run beside this worker's daemon. complete says
@@ -53,36 +60,46 @@ func shareVIP(a, b []*config.Instance) bool {
 }
 
 // Balancers names the keepaliveds that keep IPVS services of a configuration too, or whose configuration cannot
-// be read.
-func Balancers(c *config.Config) proc.Others {
-	others := proc.FindBalancers()
-	if others == "" || c == nil {
-		return others
+// be read. maintained lists all services of those that are known to share one.
+func Balancers(c *config.Config) (others proc.Others, maintained []ipvs.Key) {
+	if others = proc.FindBalancers(); others == "" || c == nil {
+		return others, nil
 	}
-	type service struct {
-		addr       netip.Addr
-		port       int
-		mark, name string
-	}
-	key := func(v *config.VirtualServer) service {
-		return service{v.Addr.V, v.Port.V, fmt.Sprint(v.FWMark.V), v.Group.V}
-	}
-	ours := map[service]bool{}
-	for _, v := range c.VirtualServers {
-		ours[key(v)] = true
+	ours := map[ipvs.Key]bool{}
+	for _, key := range serviceKeys(c) {
+		ours[key] = true
 	}
 	daemons := proc.Keepaliveds(os.Getppid())
+	related := len(daemons) == 0 // its processes have other names
 	for _, k := range daemons {
-		theirs := Config(k, config.Options{ShareChecks: true})
-		if len(theirs.VirtualServers)+len(theirs.Instances) == 0 ||
-			slices.ContainsFunc(theirs.VirtualServers, func(v *config.VirtualServer) bool { return ours[key(v)] }) {
-			return others
+		theirs, valid := read(k, config.Options{ShareChecks: true})
+		keys := serviceKeys(theirs)
+		if slices.ContainsFunc(keys, func(key ipvs.Key) bool { return ours[key] }) && k.Balances() {
+			maintained = append(maintained, keys...)
+		}
+		related = related || !valid && len(theirs.VirtualServers)+len(theirs.Instances) == 0
+	}
+	if !related && maintained == nil {
+		return "", nil
+	}
+	return others, maintained
+}
+
+func serviceKeys(c *config.Config) (keys []ipvs.Key) {
+	for _, v := range c.VirtualServers {
+		for _, f := range node.Frontends(v, c.ServerGroups) {
+			keys = append(keys, f.Key)
 		}
 	}
-	if len(daemons) == 0 { // its processes have other names
-		return others
-	}
-	return ""
+	return keys
+}
+
+// HasSibling reports whether another clusterd runs under the name keepalived in this network namespace.
+func HasSibling() bool {
+	notes := dropin.List(dropin.RunRoot)
+	return len(notes) > 0 && slices.ContainsFunc(proc.Keepaliveds(os.Getppid()), func(k proc.Keepalived) bool {
+		return slices.ContainsFunc(notes, func(n dropin.Note) bool { return n.PID == k.PID })
+	})
 }
 
 // rooted reads files below the root directory of another process.

@@ -19,7 +19,7 @@ type Services struct {
 	configured  bool           // false before the first Configure, and after one with None
 	stopped     bool
 	otherDaemon string // Shared.With
-	joined      joined // until the first configuration
+	joined      joined
 
 	services []*service // in file order
 	byName   map[string]*service
@@ -106,6 +106,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 	case event.ServerOrders:
 		s.overrides.set(s.services, ev.List)
 	case event.TableRead:
+		s.claimMissing(ev.Table)
 		s.table.Read(now, ev.Table)
 		s.hashOrder.mark(s.services) // the model does not record the order of destinations
 		s.overrides.finishDrains(ev.Table, &s.connSync)
@@ -125,7 +126,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 	case event.Shared:
 		s.otherDaemon = ev.With
 	case event.KeepalivedBalances:
-		s.joined = joinTable(ev.Table)
+		s.join(ev)
 	case event.Shutdown:
 		s.shutdown()
 		return
@@ -192,6 +193,7 @@ func (s *Services) plan() {
 	for _, v := range list {
 		want = v.appendEntries(want, s.out.now, &s.vips)
 	}
+	want = slices.DeleteFunc(want, func(e ipvs.Entry) bool { return s.joined.left[e.Service.Key] })
 	s.hashOrder.mark(list)
 	if len(s.services) > 0 {
 		s.tuning.apply(&s.out, s.global, s.connSync.enabled(), len(s.routing.vips) > 0)

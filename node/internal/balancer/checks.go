@@ -169,6 +169,7 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 		r.took, r.checkedAt = ev.Took, cs.out.now
 		if !ev.OK {
 			r.misses++
+			r.unsure = false
 		}
 	}
 	if r.detail == NotChecked || r.detail == wasDown && c.startedDown || ev.Skipped || c.skipped != nil {

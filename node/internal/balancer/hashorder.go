@@ -21,7 +21,7 @@ type hashOrder struct {
 // mark schedules the hashing services among the given ones for reordering.
 func (h *hashOrder) mark(services []*service) {
 	for _, v := range services {
-		if len(v.frontends) > 0 && v.frontends[0].Hashes() {
+		if len(v.frontends) > 0 && v.frontends[0].Hashes() && !v.left {
 			v.unordered, h.pending = true, true
 		}
 	}

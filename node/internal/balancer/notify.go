@@ -37,6 +37,9 @@ func (n *notifier) service(v *service, up bool, why string) {
 
 // emit completes a notification, and drops it if it has no recipient.
 func (n *notifier) emit(v *service, up bool, command *config.Command, a event.Notify) {
+	if v.left {
+		return
+	}
 	g := n.global
 	event.AddCommands(&a, command, nil)
 	a.Fifo = g != nil && (g.NotifyFifo.Path.V != "" || g.LVSNotifyFifo.Path.V != "")

@@ -33,6 +33,12 @@ type ServiceDetail struct {
 	// Fronts lists its first IPVS services.
 	Fronts []KernelService `json:"kernel"`
 	More   int             `json:"more,omitempty"` // how many more it has
+	// Left means that a keepalived on this host maintains it, so clusterd does not program it yet.
+	Left bool `json:"left_to_keepalived,omitempty"`
+	// Differences then says how clusterd would balance it differently.
+	Differences []string `json:"differences,omitempty"`
+
+	want ipvs.Table // if Left
 }
 
 // Names returns the names by which an override may refer to the service.
@@ -117,6 +123,9 @@ func (s *Services) detail(v *service, here func(netip.Addr) bool) ServiceDetail 
 		k.Protocol, k.Address, k.Flags = f.Listing()
 		d.Fronts = append(d.Fronts, k)
 	}
+	if d.Left = v.left; d.Left {
+		d.want = v.appendEntries(nil, s.out.now, &s.vips)
+	}
 	for k, r := range each(v.servers) {
 		d.Servers[k].CheckedAt = r.checkedAt
 	}
@@ -144,7 +153,12 @@ func (p ServicePage) Read(t ipvs.Table) {
 	for _, e := range t {
 		have[e.Service.Key] = e
 	}
-	for _, v := range p.Services {
+	for _, v := range each(p.Services) {
+		for _, want := range v.want {
+			if e, found := have[want.Service.Key]; found && v.Differences == nil {
+				v.Differences = differences(want, e)
+			}
+		}
 		servers := make(map[netip.AddrPort]*RealServerStatus, 2*len(v.Servers))
 		for k := range v.Servers {
 			r := &v.Servers[k]

@@ -26,10 +26,11 @@ func (p *pools) remove(d *diff) {
 	p.timed = slices.DeleteFunc(p.timed, d.removes)
 }
 
-// configurePool passes the servers and their checks' verdicts to the pool. oldIndex is as in addition.
-func (v *service) configurePool(now time.Duration, oldIndex []int) {
+// configurePool passes the servers and their checks' verdicts to the pool. oldIndex is as in addition,
+// and hadQuorum as in checker.PoolConfig.
+func (v *service) configurePool(now time.Duration, oldIndex []int, hadQuorum bool) {
 	sorry := v.cfg.SorryServer
-	cfg := checker.PoolConfig{Quorum: v.cfg.Quorum.V, Hysteresis: v.cfg.Hysteresis.V,
+	cfg := checker.PoolConfig{Quorum: v.cfg.Quorum.V, Hysteresis: v.cfg.Hysteresis.V, HadQuorum: hadQuorum,
 		Sorry: sorry != nil, SorryInhibit: sorry != nil && sorry.Inhibit,
 		PanicThreshold: v.cfg.PanicThreshold.V, SlowStart: v.cfg.SlowStart.V, Damping: v.cfg.FlapDamping.V,
 		Servers: make([]checker.ServerConfig, len(v.servers))}
@@ -88,9 +89,10 @@ func (p *pools) settle(v *service, why string) {
 				p.flaps.failed(now, v, r)
 			}
 			r.changedAt = now
-			if !a.Held { // otherwise nothing changes for clients
+			if !a.Held && !r.unsure { // while it is held, nothing changes for clients
 				p.notifier.server(v, r, a.Up, why)
 			}
+			r.unsure = false
 		case checker.ServerReturned:
 			p.notifier.server(v, &v.servers[a.Server], true, "the real server is stable again (flap_damping)")
 		case checker.QuorumChanged:

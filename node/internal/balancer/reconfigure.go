@@ -31,6 +31,9 @@ func (s *Services) configure(ev event.Configure) {
 	s.pools.remove(d)
 	s.assignFrontends(cfg.ServerGroups, d)
 	d.findPredecessors()
+	if len(s.joined.left) > 0 {
+		s.joined.mark(s.services)
+	}
 	starts := make([]pendingStart, 0, d.addedChecks)
 	for _, a := range d.added {
 		starts = s.adopt(a, starts)
@@ -62,7 +65,7 @@ func (s *Services) configure(ev event.Configure) {
 				s.checks.updateDown(c)
 			}
 		}
-		a.configurePool(now, a.oldIndex)
+		a.configurePool(now, a.oldIndex, s.joined.has(a.service) && !s.joined.usesSorry(a.service))
 	}
 	s.table.Configure(now, s.configured, len(s.services) > 0)
 
@@ -75,8 +78,8 @@ func (s *Services) configure(ev event.Configure) {
 	s.overrides.reconfigure(s.services, d)
 	if first {
 		s.pools.notifier.starting(slices.DeleteFunc(slices.Clone(s.services), s.joined.has))
-		s.joined = nil
 	}
+	s.joined.table = nil
 	if sharingChanged {
 		s.checks.refresh(s.services...)
 		return
@@ -208,6 +211,7 @@ func (a *addition) inheritServers() {
 			old := &a.old.servers[at]
 			a.oldIndex[k] = at
 			r.override, r.drained, r.changedAt = old.override, old.drained, old.changedAt
+			r.unsure = old.unsure
 			r.hasFailed, r.took, r.checkedAt, r.misses = old.hasFailed, old.took, old.checkedAt, old.misses
 		}
 	}
@@ -232,9 +236,11 @@ func (s *Services) adopt(a *addition, starts []pendingStart) []pendingStart {
 			r.detail = NoCheck
 		}
 		up := old != nil && old.provenUp() || s.global == nil && s.recoveredUp(a.service, r)
-		joinedUp, joins := s.joined.serverUp(a.service, r)
+		var theirs checker.Opinion
+		joins := old == nil && s.joined.has(a.service)
 		if joins {
-			up = joinedUp
+			theirs, r.unsure = s.joined.verdict(a.service, r)
+			up = theirs.Up
 		}
 		for i, c := range each(r.checks) {
 			if joins && !up {
@@ -248,9 +254,13 @@ func (s *Services) adopt(a *addition, starts []pendingStart) []pendingStart {
 			// Under another service name, the result of a running probe would not find its check.
 			if was != nil && was.sameAs(c) && a.old.name == a.name {
 				s.checks.inherit(c, was)
-			} else {
-				starts = append(starts, s.checks.prepare(c, was, up))
+				continue
 			}
+			start := s.checks.prepare(c, was, up)
+			if joins && c.setsWeight() {
+				start.initial.Weight, theirs.Weight = theirs.Weight, checker.Weight{} // several would add up
+			}
+			starts = append(starts, start)
 		}
 	}
 	s.checks.total += len(a.checks)

@@ -36,6 +36,7 @@ type service struct {
 
 	shadowed  bool // an earlier virtual_server has some of its addresses
 	suspended bool // ha_suspend, and the VIP is elsewhere
+	left      bool // keepalived maintains it; see joined
 	changed   bool // listed in pools.changed
 	timed     bool // listed in pools.timed
 	unordered bool // due for an OrderDestinations
@@ -55,6 +56,7 @@ type server struct {
 	addedIn   int32              // as service.addedIn
 	port      uint16             // in the IPVS table
 	drained   bool               // its drain has ended and it has left the table
+	unsure    bool               // it starts as down, but keepalived may have notified that it is up
 	hasFailed bool               // since its checks last changed
 }
 

@@ -45,9 +45,12 @@ type Shared struct{ With string }
 // before a Configure, and after a Shared.
 type KeepalivedRuns struct{ Instances []*config.Instance }
 
-// KeepalivedBalances has the IPVS table of a host on which a keepalived balances. It comes before the first
-// Configure.
-type KeepalivedBalances struct{ Table ipvs.Table }
+// KeepalivedBalances has the IPVS table of a host on which a keepalived balances. It comes before each
+// Configure, and when the keepaliveds change. It is empty after the last one has ended.
+type KeepalivedBalances struct {
+	Table      ipvs.Table
+	Maintained []ipvs.Key // the services that a running keepalived is known to have in its configuration
+}
 
 func (KeepalivedRuns) event()     {}
 func (KeepalivedBalances) event() {}

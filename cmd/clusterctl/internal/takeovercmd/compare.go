@@ -13,9 +13,9 @@ import (
 
 var errNoConfiguration = errors.New("clusterd runs no configuration yet")
 
-// differences explains what clusterd would not continue if keepalived ended now. services is the number of
-// keepalived's virtual servers.
-func differences(theirs []instance, services int, own *api.NodeStatus) error {
+// differences explains what clusterd would not continue if keepalived ended now. ofServices is the result
+// of serviceDifferences.
+func differences(theirs []instance, ofServices []string, own *api.NodeStatus) error {
 	var found []string
 	for _, k := range theirs {
 		at := slices.IndexFunc(own.Instances, k.is)
@@ -34,11 +34,7 @@ func differences(theirs []instance, services int, own *api.NodeStatus) error {
 			}
 		}
 	}
-	if own.Counts.All < services {
-		found = append(found, fmt.Sprintf("clusterd has only %d of keepalived's %d virtual servers",
-			own.Counts.All, services))
-	}
-	if len(found) == 0 {
+	if found = append(found, ofServices...); len(found) == 0 {
 		return nil
 	}
 	const shown = 5

@@ -40,9 +40,10 @@ no notify script runs. Run the command as root on each director, in any order,
 once clusterd has the configuration.
 
 The command waits until clusterd has every instance of keepalived in the same
-state. It then kills keepalived and disables keepalived.service. If the two
-still differ after --timeout (15s by default), it says how, and keepalived keeps
-running. Without a keepalived, the command does nothing.`,
+state, and every service with the same real servers in use. It then kills
+keepalived and disables keepalived.service. If the two still differ after
+--timeout (15s by default), it says how, and keepalived keeps running. Without a
+keepalived, the command does nothing.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			res, err := run(cmd.Context(), c, pid)
 			if err != nil {
@@ -185,14 +186,19 @@ func (h *handover) compare(ctx context.Context, theirs *config.Config) (*api.Nod
 	if own, err = h.client.Node(ctx); err != nil {
 		return nil, err
 	}
-	services := len(theirs.VirtualServers)
-	if !h.keepalived.Balances() { // as with -P
-		services = 0
+	var ofServices []string
+	if len(theirs.VirtualServers) > 0 && h.keepalived.Balances() { // not with -P
+		services, err := h.ownServices(ctx)
+		if err != nil {
+			return nil, err
+		}
+		ofServices = serviceDifferences(theirs, services)
 	}
-	return own, differences(instances, services, own)
+	return own, differences(instances, ofServices, own)
 }
 
-// awaitNoticed waits until clusterd has seen keepalived end. Until then, it would leave its VIPs when it stops.
+// awaitNoticed waits until clusterd has seen keepalived end. Until then, it would leave its VIPs when it stops,
+// and would not program keepalived's services.
 func (h *handover) awaitNoticed(ctx context.Context) {
 	if len(proc.Keepaliveds(h.clusterd())) > 0 {
 		return
@@ -201,7 +207,7 @@ func (h *handover) awaitNoticed(ctx context.Context) {
 	defer cancel()
 	for {
 		own, err := h.client.Node(ctx)
-		if err != nil || !seesOtherDaemon(own) || !pulse.Sleep(ctx, 50*time.Millisecond) {
+		if err != nil || !seesOtherDaemon(own) && !h.leavesServices(ctx) || !pulse.Sleep(ctx, 50*time.Millisecond) {
 			return
 		}
 	}

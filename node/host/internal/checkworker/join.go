@@ -2,29 +2,44 @@ package checkworker
 
 import (
 	"quorate/config"
-	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/host/beside"
-	"quorate/node/host/clock"
+	"quorate/node/host/proc"
 )
 
-// joinKeepalived gives the machine the IPVS table before its first services, if a keepalived keeps that table.
-func (w *worker) joinKeepalived(c *config.Config) {
-	if w.hadServices || len(c.VirtualServers) == 0 {
-		return
+// lookAtKeepalived returns what a keepalived does with the services of a configuration. report is false if
+// there is nothing to tell the machine.
+func (w *worker) lookAtKeepalived(c *config.Config) (ev node.KeepalivedBalances, report bool) {
+	report, w.joined = w.joined != "", ""
+	if len(c.VirtualServers) == 0 {
+		return ev, report
 	}
-	if w.hadServices = true; beside.Balancers(c) == "" {
-		return
+	others, maintained := beside.Balancers(c)
+	if others == "" {
+		return ev, report
 	}
-	var table ipvs.Table
 	b, err := w.cfg.OpenIPVS(w.cfg.Log)
 	if err == nil {
-		table, err = b.Table()
+		ev.Table, err = b.Table()
 		_ = b.Close()
 	}
 	if err != nil {
 		w.cfg.Log.Warn("cannot read keepalived's IPVS table; real servers start as after a boot", "error", err)
-		return
+		return node.KeepalivedBalances{}, report
 	}
-	w.machine.Step(clock.Instant(), node.KeepalivedBalances{Table: table})
+	if ev.Maintained = maintained; len(maintained) > 0 {
+		w.joined = others
+	}
+	return ev, true
+}
+
+// watchKeepalived tells the machine when a keepalived that has its services ends.
+func (w *worker) watchKeepalived() {
+	if w.joined != "" && proc.FindBalancers() != w.joined {
+		ev, _ := w.lookAtKeepalived(w.loop.Current())
+		if w.joined == "" {
+			ev.Table = nil // it would be outdated by the next configuration
+		}
+		w.loop.Step(ev)
+	}
 }

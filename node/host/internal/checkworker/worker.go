@@ -23,6 +23,7 @@ import (
 	"quorate/node/host/internal/syncpipe"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/numbers"
+	"quorate/node/host/proc"
 	"quorate/node/host/supervisor"
 )
 
@@ -40,7 +41,7 @@ const ipvsStop = 3 * time.Second // for removing the services at shutdown
 
 // worker implements loop.Handler.
 type worker struct {
-	hadServices bool // a configuration has had virtual servers
+	joined proc.Others // the keepaliveds, while one of them maintains some of the services
 
 	cfg     Config
 	loop    *loop.Loop
@@ -109,7 +110,8 @@ func Run(ctx context.Context, cfg Config) error {
 // openKernel creates the queue to IPVS and, in a cluster, connection sync.
 func (w *worker) openKernel() {
 	w.table = ipvstable.New(ipvstable.Config{Log: w.cfg.Log, Open: w.cfg.OpenIPVS, SetError: w.loop.ErrorSink(),
-		Post: func(ev node.Event) { w.loop.Post(ev) }, RunDir: w.cfg.RunDir, Namespace: w.cfg.IPVSNamespace})
+		Post: func(ev node.Event) { w.loop.Post(ev) }, RunDir: w.cfg.RunDir, Namespace: w.cfg.IPVSNamespace,
+		HasSibling: beside.HasSibling})
 	if w.cfg.Clustered() {
 		w.sync = syncpipe.New(w.loop.Context(), syncpipe.Config{Log: w.cfg.Log, Conn: w.cfg.Conn,
 			Do: w.loop.Do, Table: w.table, SetCondition: w.report.SetCondition,
@@ -147,7 +149,9 @@ func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
 
 // Configure applies a configuration to the host side.
 func (w *worker) Configure(c *config.Config) {
-	w.joinKeepalived(c)
+	if ev, report := w.lookAtKeepalived(c); report {
+		w.machine.Step(clock.Instant(), ev)
+	}
 	w.loop.Schedule(c.Global.CheckerSched, w.notifiers.Scripts.Spawn.Tid)
 	global := c.Global.NotifyFifo
 	global.Script = nil // started by the vrrp worker
@@ -177,7 +181,8 @@ func (w *worker) Conditions(now time.Duration) []node.Condition {
 // Stopping prepares for the machine's shutdown.
 func (w *worker) Stopping() {
 	w.withdrawRoutes()
-	w.loop.Step(node.Shared{With: string(beside.Balancers(w.loop.Current()))})
+	others, _ := beside.Balancers(w.loop.Current())
+	w.loop.Step(node.Shared{With: string(others)})
 }
 
 // Stopped waits for queued work and releases the worker's resources.
@@ -210,6 +215,7 @@ func (w *worker) Housekeep() {
 	if w.sync != nil {
 		w.sync.Housekeep()
 	}
+	w.watchKeepalived()
 	w.saveCheckpoint()
 	w.vips.findMissing()
 	w.watchDataPath()

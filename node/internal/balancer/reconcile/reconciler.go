@@ -99,6 +99,9 @@ func (r *Reconciler) Release(services []ipvs.Service) {
 // Invalidate makes the next plan a full one.
 func (r *Reconciler) Invalidate() { r.invalid = true }
 
+// Reread makes the next plan a full one, after a new read of the table.
+func (r *Reconciler) Reread() { r.stale, r.invalid = true, true }
+
 // ReadBy schedules a read of the table for t at the latest.
 func (r *Reconciler) ReadBy(t time.Duration) { r.readAt = min(r.readAt, t) }
 
@@ -236,7 +239,7 @@ func (r *Reconciler) Counted(now time.Duration, ev event.TableCounted) {
 
 // Failed discards the model and schedules another read.
 func (r *Reconciler) Failed(now time.Duration, ev event.TableFailed) {
-	r.known, r.reading, r.invalid, r.count.waiting = false, false, true, false
+	r.known, r.stale, r.reading, r.invalid, r.count.waiting = false, false, false, true, false
 	kind, retry := event.EventIPVSError, retryFailed
 	if ev.Missing {
 		kind, retry = event.EventIPVSMissing, retryMissing
