@@ -14,8 +14,9 @@ import (
 	"quorate/internal/testenv"
 )
 
-// routerScript runs one daemon in a new network namespace, with the command line of OpenStack Neutron.
-const routerScript = `ip link add eth0 up type veth peer name peer && ip link set peer up &&
+// routerScript runs one daemon in a new network namespace, with the command line of OpenStack Neutron. The
+// fence works only while lo is up.
+const routerScript = `ip link set lo up && ip link add eth0 up type veth peer name peer && ip link set peer up &&
 ip address add 10.0.0.1/24 dev eth0 && exec "$0" -n -G -P -f "$1" -p "$2" -r "$2-vrrp"`
 
 // BenchmarkManyDaemons compares 50 idle daemons of one MASTER instance each with 50 keepaliveds.
