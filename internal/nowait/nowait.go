@@ -22,6 +22,15 @@ func Receive(fd int, b []byte, flags int) (int, error) {
 	return call(unix.SYS_RECVFROM, fd, b, flags|unix.MSG_DONTWAIT)
 }
 
+// SendQueue returns the used and the total size of a socket's send buffer, or zeros if it cannot be read.
+func SendQueue(fd int) (used, size int) {
+	var info [unix.SK_MEMINFO_VARS]uint32
+	length := uint32(unsafe.Sizeof(info))
+	_, _, _ = unix.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_MEMINFO,
+		uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&length)), 0)
+	return int(info[unix.SK_MEMINFO_WMEM_ALLOC]), int(info[unix.SK_MEMINFO_SNDBUF])
+}
+
 // ReadStart reads from the start of a file that is in memory.
 func ReadStart(fd int, b []byte) (int, error) { return call(unix.SYS_PREAD64, fd, b, 0) }
 

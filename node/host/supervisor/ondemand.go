@@ -3,7 +3,7 @@ package supervisor
 import (
 	"os"
 
-	"golang.org/x/sys/unix"
+	"quorate/internal/nowait"
 )
 
 // envUnobserved tells a worker that its peer starts on demand and has not started yet.
@@ -27,12 +27,13 @@ func (w *watchdog) trimBacklog(c *child) {
 				continue
 			}
 			sender, receiver := int(out.f.Fd()), int(in.f.Fd())
-			room, err := unix.GetsockoptInt(sender, unix.SOL_SOCKET, unix.SO_SNDBUF)
-			for err == nil {
-				if used, _ := unix.IoctlGetInt(sender, unix.SIOCOUTQ); used <= min(room/2, maxBacklog) {
+			for {
+				if used, room := nowait.SendQueue(sender); used <= min(room/2, maxBacklog) {
 					break
 				}
-				_, _, err = unix.Recvfrom(receiver, nil, unix.MSG_DONTWAIT)
+				if _, err := nowait.Receive(receiver, nil, 0); err != nil {
+					break
+				}
 			}
 		}
 	}

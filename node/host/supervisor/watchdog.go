@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -232,10 +231,7 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 			w.later(c, err)
 		}
 	}
-	time.AfterFunc(2*time.Second, func() { // an earlier collection would compete with the starting workers
-		debug.SetGCPercent(10) // the supervisor's heap is tiny
-		GiveBack()
-	})
+	time.AfterFunc(2*time.Second, shrink) // the workers have started by then
 	look.SetPulse(lookEvery)
 	for {
 		select {
