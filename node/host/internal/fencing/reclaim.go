@@ -1,9 +1,6 @@
 package fencing
 
-import (
-	"quorate/node/host/clock"
-	"quorate/node/host/internal/nft"
-)
+import "quorate/node/host/clock"
 
 // reclaim keeps the tables of a dead daemon on this host from silencing this daemon's VIPs. It looks when
 // the VIPs change and every verifyEvery, and at every call while another daemon's tables list one of them.
@@ -18,7 +15,7 @@ func (f *Fencer) reclaim() {
 	}
 	f.reclaiming = true
 	go func() {
-		shared, err := nft.Reclaim(vips, alone)
+		shared, err := f.kernel.Reclaim(vips, alone)
 		f.host.Do(func() {
 			if f.reclaiming = false; shared {
 				f.reclaimAt = 0

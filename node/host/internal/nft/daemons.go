@@ -37,13 +37,23 @@ func (c command) onWire() uint32 {
 //
 // A daemon sends heartbeats only while its fence lists a VIP. Otherwise it counts as dead only if alone is
 // set, which says that no other VRRP daemon runs in this network namespace.
-func Reclaim(vips []netip.Addr, alone bool) (shared bool, err error) {
+//
+// Reclaim must not run concurrently with itself.
+func (f *Fence) Reclaim(vips []netip.Addr, alone bool) (shared bool, err error) {
+	var now uint32
+	if f.installed.Load() != nil {
+		now = f.ruleset.generation()
+	}
+	if now != 0 && now == f.onlyAt {
+		return false, nil
+	}
 	c, err := nftables.New(nftables.AsLasting())
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = c.CloseLasting() }()
 	tables, err := c.ListTablesOfFamily(nftables.TableFamilyINet)
+	only := err == nil
 	for _, t := range tables {
 		suffix, isFence := strings.CutPrefix(t.Name, FenceTable)
 		if !isFence || t.Name == OwnName(FenceTable) || suffix != "" && suffix[0] != '-' {
@@ -51,6 +61,10 @@ func Reclaim(vips []netip.Addr, alone bool) (shared bool, err error) {
 		}
 		running, failed := reclaimFrom(c, t, suffix, vips, alone)
 		shared, err = shared || running, errors.Join(err, failed)
+		only = false
+	}
+	if only {
+		f.onlyAt = now
 	}
 	return shared, err
 }

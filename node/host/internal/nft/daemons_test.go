@@ -37,7 +37,7 @@ func TestSeveralDaemons(t *testing.T) {
 	dropin.Adopt("/run/heir.pid")
 	reclaim := func(vip netip.Addr, tables, listsA, listsB int) {
 		t.Helper()
-		shared, err := Reclaim([]netip.Addr{vip}, false)
+		shared, err := f.Reclaim([]netip.Addr{vip}, false)
 		hosttest.Must(t, err)
 		out, err := exec.Command("nft", "list", "ruleset").Output()
 		hosttest.Must(t, err)
@@ -49,4 +49,37 @@ func TestSeveralDaemons(t *testing.T) {
 	}
 	reclaim(a, 4, 2, 2)
 	reclaim(b, 2, 2, 1)
+}
+
+// TestReclaimSeesLaterDaemon: Reclaim skips an unchanged ruleset, but finds a daemon that starts afterwards.
+func TestReclaimSeesLaterDaemon(t *testing.T) {
+	if !hosttest.InNetns(t) {
+		return
+	}
+	spec := FenceSpec{VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.1")}, Heartbeat: time.Hour}
+	start := func(pidFile string) *Fence {
+		dropin.Adopt(pidFile)
+		f, err := OpenFence()
+		hosttest.Must(t, err)
+		t.Cleanup(f.Close)
+		hosttest.Must(t, f.Apply(spec))
+		hosttest.Must(t, f.Heartbeat(false))
+		return f
+	}
+	first := start("/run/first.pid")
+	reclaim := func(want bool) {
+		t.Helper()
+		dropin.Adopt("/run/first.pid")
+		for range 2 {
+			if shared, err := first.Reclaim(spec.VIPs, false); err != nil || shared != want {
+				t.Fatalf("shared is %t, want %t; error: %v", shared, want, err)
+			}
+		}
+	}
+	reclaim(false)
+	if first.onlyAt == 0 {
+		t.Error("the generation of the ruleset is unknown")
+	}
+	start("/run/second.pid")
+	reclaim(true)
 }

@@ -22,6 +22,8 @@ type Fence struct {
 	arp, ip4, ip6 int
 	dialect       // of the last successful Apply
 	installed     atomic.Pointer[layout]
+	ruleset       ruleset
+	onlyAt        uint32 // the ruleset's generation at which Reclaim last found no other daemon's fence, or 0
 }
 
 // ErrNoFence means that no rule consumed a control packet: the tables are missing, were restored
@@ -60,6 +62,7 @@ var localhost4 = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 func OpenFence() (*Fence, error) {
 	const flags = unix.SOCK_RAW | unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK
 	f := &Fence{arp: -1, ip4: -1, ip6: -1}
+	f.ruleset.open()
 	var err error
 	if f.arp, err = unix.Socket(unix.AF_PACKET, flags, 0); err == nil {
 		err = unix.Bind(f.arp, &unix.SockaddrLinklayer{Ifindex: loopback})
@@ -77,6 +80,7 @@ func OpenFence() (*Fence, error) {
 
 // Close closes the sockets and leaves the tables in place.
 func (f *Fence) Close() {
+	f.ruleset.close()
 	for _, fd := range []int{f.arp, f.ip4, f.ip6} {
 		if fd >= 0 {
 			_ = unix.Close(fd)

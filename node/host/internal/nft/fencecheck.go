@@ -1,15 +1,11 @@
 package nft
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"github.com/mdlayher/netlink"
-	"golang.org/x/sys/unix"
 )
 
 // part is a chain or a set of a fence table.
@@ -39,10 +35,11 @@ func (f *Fence) Verify() error {
 	if l == nil {
 		return ErrNoFence
 	}
-	now, err := generation()
-	if err == nil && now != l.intactAt {
-		err = l.verify()
+	now := f.ruleset.generation()
+	if now != 0 && now == l.intactAt {
+		return nil
 	}
+	err := l.verify()
 	if err == nil {
 		l.intactAt = now
 	}
@@ -95,28 +92,4 @@ func lacksControl() bool {
 	}
 	rules, err := c.GetRules(part{family: nftables.TableFamilyINet}.table(), &nftables.Chain{Name: "output"})
 	return err == nil && !slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return hasGuard(r, true) })
-}
-
-// generation returns a number that every nftables transaction changes. It is never 0.
-func generation() (uint32, error) {
-	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = c.Close() }()
-	const header = 4 // struct nfgenmsg
-	replies, err := c.Execute(netlink.Message{Data: make([]byte, header),
-		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request}})
-	if err != nil {
-		return 0, err
-	}
-	for _, m := range replies {
-		attributes, _ := netlink.UnmarshalAttributes(m.Data[min(header, len(m.Data)):])
-		for _, a := range attributes {
-			if a.Type == unix.NFTA_GEN_ID && len(a.Data) == 4 {
-				return binary.BigEndian.Uint32(a.Data), nil
-			}
-		}
-	}
-	return 0, errors.New("the kernel reported no ruleset generation")
 }
