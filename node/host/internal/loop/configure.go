@@ -87,6 +87,14 @@ func (l *Loop) checkNamespace(next *config.Config) error {
 		"restart clusterd on this director to apply the change")
 }
 
+// ExpectGarbage announces work that allocates a lot. A resting worker releases the memory afterwards, because
+// the runtime cannot release locked pages.
+func (l *Loop) ExpectGarbage() {
+	if l.resting() {
+		l.releaseAt = time.Now().Add(releaseDelay)
+	}
+}
+
 // releaseMemory returns the garbage of parsing a configuration, about twice the size of the result,
 // to the OS. It is delayed because applying the configuration also allocates.
 func (l *Loop) releaseMemory() {

@@ -340,10 +340,13 @@ func (l *Loop) loop(ctx context.Context, life *supervisor.Lifeline) {
 	}
 }
 
-// housekeepingEvery returns the time between two calls of housekeep. A host may run hundreds of daemons under
-// the name keepalived, which rest for longer while nobody reads their status.
+// resting reports whether the worker minimizes its idle cost. A host may run hundreds of daemons under the name
+// keepalived, which rest while nobody reads their status.
+func (l *Loop) resting() bool { return dropin.Current().AsKeepalived() && !l.observed && !l.urgent }
+
+// housekeepingEvery returns the time between two calls of housekeep.
 func (l *Loop) housekeepingEvery() time.Duration {
-	if dropin.Current().AsKeepalived() && !l.observed && !l.urgent && l.releaseAt.IsZero() {
+	if l.resting() && l.releaseAt.IsZero() {
 		return supervisor.RestingBeat
 	}
 	return housekeeping

@@ -53,6 +53,7 @@ func (w *worker) Act(a node.Action) {
 		w.fence.SetLeases(a)
 	case node.ArmFence:
 		w.fence.Arm(a)
+		w.loop.ExpectGarbage() // the nftables transaction leaves about 1 MB
 	case node.Heartbeat:
 		w.fence.Heartbeat()
 	case node.RefreshHeard:
