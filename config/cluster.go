@@ -148,7 +148,7 @@ func (c *Config) NewFeature() string {
 	case c.Global.NotifyInOrder.Set:
 		return "notify_in_order"
 	}
-	return c.Cluster.BGP.newFeature()
+	return cmp.Or(c.newScriptFeature(), c.Cluster.BGP.newFeature())
 }
 
 func clusterRules() []rule {

@@ -30,7 +30,7 @@ func configurationSections(t *testing.T) map[string]string {
 // ownSection is the heading under which a keyword that keepalived lacks is described.
 func ownSection(k *schema.Keyword) string {
 	block := k.Block[strings.LastIndexByte(k.Block, '.')+1:]
-	if schema.InBGP(k.Block) && !k.IsBlock() {
+	if schema.InBGP(k.Block) && !k.IsBlock() || block == "vrrp_script" && k.IsBlock() {
 		return block
 	}
 	if check := theSchema().Lookup("virtual_server.real_server", block); check != nil && check.In227 == "" {

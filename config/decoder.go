@@ -50,7 +50,7 @@ const anyWords = -1
 func rules() []rule {
 	return slices.Concat(globalRules(), clusterRules(), bgpRules(), snmpRules(), scriptRules(), instanceRules(),
 		hmacRules(), routerRules(), groupRules(), trackGroupRules(), garpGroupRules(), trackerRules(),
-		staticRules(), virtualServerRules(), serviceRules(), realServerRules(), checkRules())
+		staticRules(), virtualServerRules(), serviceRules(), realServerRules(), checkRules(), scriptCheckRules())
 }
 
 const (

@@ -14,6 +14,7 @@ func (d *decoder) finish() {
 	}
 	d.checkVRIDs()
 	d.checkTracks()
+	d.finishScripts()
 	d.checkAddresses()
 	d.checkStrict()
 	d.checkPeers()

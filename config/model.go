@@ -233,6 +233,11 @@ func (c *Config) Mask() {
 	if c.SSL != nil && c.SSL.Password.Set {
 		c.SSL.Password.V = Stars
 	}
+	for _, s := range c.Scripts {
+		if s.Check != nil {
+			s.Check.mask()
+		}
+	}
 	for _, v := range c.VirtualServers {
 		for _, r := range v.RealServers {
 			for _, k := range r.Checks {

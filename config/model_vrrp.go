@@ -115,6 +115,10 @@ type Script struct {
 	Rise     Value[int] // 1
 	Fall     Value[int] // 1
 	InitFail bool
+	// Check is a built-in check, which takes the place of Command.
+	Check *Check `json:",omitempty"`
+	// Primary says that the script passes on exactly one host, such as a database's primary.
+	Primary Value[bool] `json:",omitzero"`
 }
 
 // Track is one line of a track_script block.

@@ -45,18 +45,22 @@ func (cfg *Config) Programs() []Program {
 	return p.list
 }
 
-// TrackedScripts returns the vrrp_script blocks that an instance or a sync group tracks. No others are run.
-func (cfg *Config) TrackedScripts() []*Script {
-	tracked := map[string]bool{}
+// ScriptTracks returns the lines of all track_script blocks.
+func (cfg *Config) ScriptTracks() (lines []Track) {
 	for _, i := range cfg.Instances {
-		for _, t := range i.TrackScripts {
-			tracked[t.Name] = true
-		}
+		lines = append(lines, i.TrackScripts...)
 	}
 	for _, g := range cfg.SyncGroups {
-		for _, t := range g.TrackScripts {
-			tracked[t.Name] = true
-		}
+		lines = append(lines, g.TrackScripts...)
+	}
+	return lines
+}
+
+// TrackedScripts returns the tracked vrrp_script blocks that run a program. Untracked ones are not run.
+func (cfg *Config) TrackedScripts() []*Script {
+	tracked := map[string]bool{}
+	for _, t := range cfg.ScriptTracks() {
+		tracked[t.Name] = true
 	}
 	return slices.DeleteFunc(slices.Clone(cfg.Scripts),
 		func(s *Script) bool { return !tracked[s.Name] || len(s.Command.Argv) == 0 })
@@ -146,10 +150,10 @@ func (p *programs) first(key ...string) bool {
 }
 
 // addSources adds what a check asks from.
-func (p *programs) addSources(v *VirtualServer, k *Check) {
+func (p *programs) addSources(k *Check, suspend bool) {
 	add := func(keyword, word string, pos Pos) {
-		if p.first(keyword, word, strconv.FormatBool(v.HASuspend)) {
-			p.sources = append(p.sources, CheckSource{Value[string]{word, true, pos}, keyword, v.HASuspend})
+		if p.first(keyword, word, strconv.FormatBool(suspend)) {
+			p.sources = append(p.sources, CheckSource{Value[string]{word, true, pos}, keyword, suspend})
 		}
 	}
 	if k.BindTo.Set {
@@ -167,6 +171,26 @@ func (p *programs) addSources(v *VirtualServer, k *Check) {
 	}
 }
 
+// addCheck adds the program, patterns and sources of a check. suspend is as in CheckSource.
+func (p *programs) addCheck(k *Check, suspend bool) {
+	p.addSources(k, suspend)
+	p.sslGet = p.sslGet || k.Kind == "SSL_GET"
+	if k.Misc != nil {
+		p.add("MISC_CHECK", &k.Misc.Command)
+	}
+	if k.HTTP == nil {
+		return
+	}
+	for _, u := range k.HTTP.URLs {
+		if u.Regex.Set && p.first("regex", u.Regex.V,
+			fmt.Sprint(u.Options, u.NoMatch, u.MinOffset.V, u.MaxOffset.Set, u.MaxOffset.V, u.Codes)) {
+			p.patterns = append(p.patterns, Pattern{u.Regex, u.Options, &URL{NoMatch: u.NoMatch,
+				MinOffset: Value[int]{V: u.MinOffset.V}, Codes: u.Codes,
+				MaxOffset: Value[int]{V: u.MaxOffset.V, Set: u.MaxOffset.Set}}})
+		}
+	}
+}
+
 // addService adds what a virtual_server that may not be kept runs, looks for and asks from.
 func (p *programs) addService(v *VirtualServer, move shift) {
 	n, m, o := len(p.list), len(p.patterns), len(p.sources)
@@ -174,22 +198,7 @@ func (p *programs) addService(v *VirtualServer, move shift) {
 	for _, r := range v.RealServers {
 		p.add("", r.NotifyUp, r.NotifyDown)
 		for _, k := range r.Checks {
-			p.addSources(v, k)
-			p.sslGet = p.sslGet || k.Kind == "SSL_GET"
-			if k.Misc != nil {
-				p.add("MISC_CHECK", &k.Misc.Command)
-			}
-			if k.HTTP == nil {
-				continue
-			}
-			for _, u := range k.HTTP.URLs {
-				if u.Regex.Set && p.first("regex", u.Regex.V,
-					fmt.Sprint(u.Options, u.NoMatch, u.MinOffset.V, u.MaxOffset.Set, u.MaxOffset.V, u.Codes)) {
-					p.patterns = append(p.patterns, Pattern{u.Regex, u.Options, &URL{NoMatch: u.NoMatch,
-						MinOffset: Value[int]{V: u.MinOffset.V}, Codes: u.Codes,
-						MaxOffset: Value[int]{V: u.MaxOffset.V, Set: u.MaxOffset.Set}}})
-				}
-			}
+			p.addCheck(k, v.HASuspend)
 		}
 	}
 	for i := range p.list[n:] {

@@ -212,6 +212,13 @@ func (d *decoder) bind() *CheckBind {
 
 func openCheck(d *decoder, s *syntax.Stmt) bool {
 	k := d.newCheck()
+	d.beginCheck(k, s)
+	d.rs.Checks = append(d.rs.Checks, k)
+	return true
+}
+
+// beginCheck makes k the open check, of the kind that s names.
+func (d *decoder) beginCheck(k *Check, s *syntax.Stmt) {
 	k.Kind, k.Pos = s.Keyword(), s.Pos
 	switch k.Kind {
 	case "HTTP_GET", "SSL_GET":
@@ -230,8 +237,6 @@ func openCheck(d *decoder, s *syntax.Stmt) bool {
 		k.Path = &PathCheck{}
 	}
 	d.check = k
-	d.rs.Checks = append(d.rs.Checks, k)
-	return true
 }
 
 // newCheck makes the object of a check, or takes one that Lint needs no more.
@@ -339,19 +344,32 @@ func closeCheck(d *decoder, s *syntax.Stmt) {
 	}
 }
 
-// finishCheck judges a check after everything it inherits is known.
-func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
+// completeCheck applies the defaults and rules that do not depend on a real server.
+func (d *decoder) completeCheck(k *Check) {
 	if k.BindTo.Set && k.BindTo.V.Is4() != k.ConnectIP.V.Is4() {
 		d.Errorf(k.BindTo.Pos, "mixed-families", "bindto", "use an address of the same family",
 			"bindto %s and the checked address %s have different address families", k.BindTo.V, k.ConnectIP.V)
 	}
 	if k.HTTP != nil {
-		inherit(&k.HTTP.VirtualHost, "", r.VirtualHost, v.VirtualHost)
 		def(&k.HTTP.Protocol, "1.0")
 		for _, u := range k.HTTP.URLs {
 			inherit(&u.VirtualHost, k.HTTP.VirtualHost.V)
 		}
 	}
+	if k.DNS != nil {
+		def(&k.DNS.Type, "SOA")
+	}
+	if k.UDP != nil {
+		def(&k.UDP.MaxReply, 255)
+	}
+}
+
+// finishCheck judges a check after everything it inherits is known.
+func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
+	if k.HTTP != nil {
+		inherit(&k.HTTP.VirtualHost, "", r.VirtualHost, v.VirtualHost)
+	}
+	d.completeCheck(k)
 	if k.Path != nil {
 		k.Path.Service = netip.AddrPortFrom(v.Addr.V, uint16(v.Port.V))
 		if r.LBKind.V != "DR" || v.Protocol.V != "TCP" || !v.Addr.Set || v.Port.V == 0 || !v.Addr.V.Is4() {
@@ -363,12 +381,6 @@ func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 	}
 	if k.Kind == "AGENT_CHECK" {
 		k.Retry.V = 0
-	}
-	if k.DNS != nil {
-		def(&k.DNS.Type, "SOA")
-	}
-	if k.UDP != nil {
-		def(&k.UDP.MaxReply, 255)
 	}
 	if k.Misc != nil {
 		k.Misc.Timeout.V = cmp.Or(k.Misc.Timeout.V, k.DelayLoop.V)

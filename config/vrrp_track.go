@@ -65,14 +65,19 @@ func openScript(d *decoder, s *syntax.Stmt) bool {
 func closeScript(d *decoder, s *syntax.Stmt) {
 	sc := d.script
 	def(&sc.Interval, time.Second)
-	def(&sc.Timeout, sc.Interval.V)
 	def(&sc.Rise, 1)
 	def(&sc.Fall, 1)
+	if sc.Check != nil {
+		d.closeBuiltIn(s)
+		return
+	}
+	def(&sc.Timeout, sc.Interval.V)
 	if len(sc.Command.Argv) == 0 {
 		if s.Has("script") {
 			return // already reported there
 		}
-		d.Errorf(s.Pos, "missing-keyword", "script", `add: script "/path/to/program arguments"`,
+		d.Errorf(s.Pos, "missing-keyword", "script", `add: script "/path/to/program arguments", or a built-in `+
+			"check such as: TCP_CHECK { connect_port 80 }",
 			"vrrp_script %s has no script", sc.Name)
 	}
 	if sc.Timeout.V > sc.Interval.V && sc.Timeout.Set {

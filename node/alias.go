@@ -142,6 +142,7 @@ const (
 	EventQuorumLost            = event.EventQuorumLost
 	EventScriptDisabled        = event.EventScriptDisabled
 	EventScriptDown            = event.EventScriptDown
+	EventScriptStale           = event.EventScriptStale
 	EventScriptStopsKeepalived = event.EventScriptStopsKeepalived
 	EventScriptUp              = event.EventScriptUp
 	EventServerDrain           = event.EventServerDrain

@@ -94,6 +94,9 @@ func (d *director) text(a Action) []string {
 	case Refuse:
 		return []string{fmt.Sprintf("nft refuse %v", a.Addrs)}
 	case RunScript:
+		if a.Check != nil {
+			return []string{fmt.Sprintf("check %s: timeout %s %s %s", a.Script, a.Timeout, a.Check.Kind, a.Check.Target())}
+		}
 		return []string{fmt.Sprintf("run %s: timeout %s %s", a.Script, a.Timeout,
 			strings.Join(a.Command.Argv, " "))}
 	case WatchTrackers:

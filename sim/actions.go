@@ -112,7 +112,9 @@ func (d *daemon) runScript(p *process, a node.RunScript) {
 			return // the process that wanted to know is gone
 		}
 		res := node.ScriptResult{Script: a.Script, ExitCode: d.scripts[a.Script].now(d.w.Now())}
-		if res.ExitCode != 0 {
+		if res.ExitCode != 0 && a.Check != nil {
+			res.Detail = (&config.Script{Check: a.Check}).Describe() + ": failed"
+		} else if res.ExitCode != 0 {
 			res.Detail = fmt.Sprintf("exit %d", res.ExitCode)
 		}
 		d.feed(res)

@@ -75,11 +75,10 @@ func NewTracker(cfg TrackerConfig) *Tracker {
 	return t
 }
 
-// Resume continues from the verdict of a script in an earlier process, so that Rise and Fall apply to the next results.
-func (t *Tracker) Resume(good bool) {
-	t.ran, t.health, t.detail = true, HealthBad, "failed before the vrrp worker restarted"
-	if good {
-		t.health, t.detail = HealthGood, "passed before the vrrp worker restarted"
+// Resume continues from an earlier verdict of a script, so that Rise and Fall apply to the next results.
+func (t *Tracker) Resume(good bool, detail string) {
+	if t.ran, t.health, t.detail = true, HealthBad, detail; good {
+		t.health = HealthGood
 	}
 }
 

@@ -51,7 +51,7 @@ func Of(from, to *config.Config) []Change {
 		"BGP", "DeadInterval") // the latter is part of DeadIntervals
 	d.bgp(from, to)
 	match(from.Scripts, to.Scripts, func(s *config.Script) string { return "vrrp_script " + s.Name },
-		one[config.Script](d, "script", "", "it no longer runs", "its result is reset"))
+		d.script)
 	match(from.SyncGroups, to.SyncGroups, func(g *config.SyncGroup) string { return "vrrp_sync_group " + g.Name },
 		one[config.SyncGroup](d, "group", "its members change state together from now on",
 			"its members change state independently from now on", ""))
@@ -136,6 +136,28 @@ func one[T any](d *differ, kind, added, removed, changed string) func(string, *T
 			d.fields(kind, name, reflect.ValueOf(*from), reflect.ValueOf(*to),
 				func(string) string { return changed })
 		}
+	}
+}
+
+// script compares a vrrp_script. A check's settings are compared one by one, which hides its secrets.
+func (d *differ) script(name string, from, to *config.Script) {
+	const changed = "its result is reset"
+	if from == nil || to == nil {
+		one[config.Script](d, "script", "", "it no longer runs", "")(name, from, to)
+		return
+	}
+	effect := func(string) string { return changed }
+	d.fields("script", name, reflect.ValueOf(*from), reflect.ValueOf(*to), effect, "Check")
+	kind := func(k *config.Check) string {
+		if k == nil {
+			return ""
+		}
+		return k.Kind
+	}
+	if a, b := kind(from.Check), kind(to.Check); a != b {
+		d.add(Change{Op: "change", Kind: "script", Object: name, Field: "check", From: a, To: b, Effect: changed})
+	} else if a != "" {
+		d.fields("script", name+", "+a, reflect.ValueOf(*from.Check), reflect.ValueOf(*to.Check), effect, "DelayLoop")
 	}
 }
 

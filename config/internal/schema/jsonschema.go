@@ -73,6 +73,9 @@ func blockDef(path string) string {
 	if path == "" {
 		return "file"
 	}
+	if check, ok := strings.CutPrefix(path, "vrrp_script."); ok { // see copyBlock
+		path = "virtual_server.real_server." + check
+	}
 	return "block " + path
 }
 

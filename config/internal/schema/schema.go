@@ -61,7 +61,10 @@ func New(rules []Rule) *Schema {
 	s.addKeywords()
 	s.addValues(features)
 	s.addRules(rules, features["yes"])
-	for _, b := range s.Blocks {
+	for _, kind := range ScriptChecks {
+		s.copyBlock("virtual_server.real_server."+kind, "vrrp_script."+kind)
+	}
+	for _, b := range s.ByPath {
 		for _, k := range b.Keywords {
 			if !k.IsBlock() {
 				continue
@@ -75,6 +78,25 @@ func New(rules []Rule) *Schema {
 	}
 	s.Root = s.ByPath[""]
 	return s
+}
+
+// ScriptChecks are the check blocks of a real_server that a vrrp_script can have too.
+var ScriptChecks = []string{"TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS_CHECK", "UDP_CHECK", "PING_CHECK",
+	"REDIS_CHECK"}
+
+// copyBlock makes the keywords of a block and its sub-blocks valid under another path too. Blocks lists them once.
+func (s *Schema) copyBlock(from, to string) {
+	b := s.ByPath[from]
+	if b == nil {
+		return
+	}
+	c := &Block{Path: to, Order: b.Order, Keywords: make(map[string]*Keyword, len(b.Keywords))}
+	for name, k := range b.Keywords {
+		copied := *k
+		copied.Block, c.Keywords[name] = to, &copied
+		s.copyBlock(ChildPath(from, name), ChildPath(to, name))
+	}
+	s.ByPath[to] = c
 }
 
 func (s *Schema) addKeywords() {
@@ -158,6 +180,7 @@ var extensions = map[string][2]string{
 	"backup":          {"flag", "off"},
 	"proxy_protocol":  {"one v1 v2", "none"},
 	"password":        {"secret", "none"},
+	"primary":         {"flag", "off"},
 
 	"notify_script_timeout": {"secs/0 0 86400", "0 (no limit)"},
 	"notify_in_order":       {"flag", "off"},

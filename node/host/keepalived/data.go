@@ -238,7 +238,7 @@ func (f dataFile) scripts() {
 		heading()
 		weight := defaults{s.Weight.V, s.Reverse}
 		f.object("VRRP Script", s.Name)
-		f.line("Command = %s", quoted(&s.Command))
+		f.line("Command = %s", scriptCommand(s))
 		f.line("Interval = %d sec", seconds(cmp.Or(s.Interval.V, time.Second)))
 		f.line("Timeout = %s sec", either(s.Timeout.Set, fmt.Sprint(seconds(s.Timeout.V)), "0"))
 		f.line("Weight = %v", weight)

@@ -171,6 +171,13 @@ func quoted(c *config.Command) string {
 	return "'" + strings.Join(c.Masked().Argv, "' '") + "'"
 }
 
+func scriptCommand(s *config.Script) string {
+	if s.Check != nil {
+		return "'" + s.Describe() + "'"
+	}
+	return quoted(&s.Command)
+}
+
 // addressLines are in the words of ip-address(8), as keepalived prints them.
 func addressLines(d node.Detail, list []config.Address, first int) []string {
 	var out []string

@@ -47,7 +47,7 @@ func (t *table) trackers(c *config.Config, all []node.TrackerStatus) {
 	for _, s := range c.Scripts {
 		scripts[s.Name] = defaults{s.Weight.V, s.Reverse}
 		if at, is := row("script", s.Name, 9); is != nil {
-			t.text(at(3), quoted(&s.Command))
+			t.text(at(3), scriptCommand(s))
 			t.number(at(4), int(cmp.Or(s.Interval.V, time.Second)/time.Second))
 			t.weight(at(5), at(9), scripts[s.Name])
 			t.number(at(6), map[string]int{"unknown": 1, "bad": 2, "disabled": 2, "good": 3}[is.Health])

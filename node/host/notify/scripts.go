@@ -52,8 +52,9 @@ type Scripts struct {
 
 // track is a running vrrp_script.
 type track struct {
-	argv []string
-	stop chan struct{}
+	argv  []string
+	check *config.Check
+	stop  context.CancelFunc
 }
 
 // NewScripts delivers results to out, which must not block for ever.
@@ -125,16 +126,18 @@ func (s *Scripts) Track(a node.RunScript) {
 		return
 	}
 	if old := s.tracks[a.Script]; old != nil {
-		if slices.Equal(old.argv, a.Command.Argv) {
+		if slices.Equal(old.argv, a.Command.Argv) && old.check == a.Check {
 			return
 		}
-		close(old.stop)
+		old.stop()
 	}
-	t := &track{argv: a.Command.Argv, stop: make(chan struct{})}
+	ctx, stop := context.WithCancel(context.Background())
+	t := &track{argv: a.Command.Argv, check: a.Check, stop: stop}
 	s.tracks[a.Script] = t
 	id := s.id
 	s.wg.Go(func() {
-		r := s.trackOnce(a, id, t.stop)
+		defer stop()
+		r := s.trackOnce(ctx, a, id)
 		s.mu.Lock()
 		current := s.tracks[a.Script] == t
 		if current {
@@ -147,7 +150,10 @@ func (s *Scripts) Track(a node.RunScript) {
 	})
 }
 
-func (s *Scripts) trackOnce(a node.RunScript, id spawn.Identity, stop <-chan struct{}) node.ScriptResult {
+func (s *Scripts) trackOnce(ctx context.Context, a node.RunScript, id spawn.Identity) node.ScriptResult {
+	if a.Check != nil {
+		return s.checkOnce(ctx, a)
+	}
 	r := node.ScriptResult{Script: a.Script, ExitCode: -1}
 	p, err := spawn.Start(s.Spawn, a.Command, nil, id)
 	if err != nil {
@@ -156,7 +162,7 @@ func (s *Scripts) trackOnce(a node.RunScript, id spawn.Identity, stop <-chan str
 		r.Detail = err.Error()
 		return r
 	}
-	if p.Wait(a.Timeout, stop) {
+	if p.Wait(a.Timeout, ctx.Done()) {
 		s.stray(a.Command, p)
 		r.ExitCode, r.Detail = p.Outcome()
 	} else {
@@ -238,7 +244,7 @@ func (s *Scripts) Close() {
 	s.closed, s.closedAt = true, time.Now()
 	s.quit()
 	for _, t := range s.tracks {
-		close(t.stop)
+		t.stop()
 	}
 	s.tracks = map[string]*track{}
 	s.mu.Unlock()

@@ -28,7 +28,9 @@ type tracker struct {
 	since   time.Duration   // of the verdict
 	exit    int             // of the last run
 	refusal checker.Refusal // of the last run
-	pushed  int64           // the generation that added or changed it, until it first passes
+	stale   string          // why the latest attempts of a built-in check were skipped
+	staleAt time.Duration
+	pushed  int64 // the generation that added or changed it, until it first passes
 }
 
 // TrackerStatus is what status shows of a vrrp_script, track_file and the like.
@@ -39,7 +41,9 @@ type TrackerStatus struct {
 	Exit   int    `json:"exit,omitempty"` // of a script: how it ended last
 	Value  int    `json:"-"`              // of a file: its number; of a process: how many run
 	// FailsSince is the generation that added or changed a tracker which has failed ever since.
-	FailsSince int64 `json:"fails_since,omitempty"`
+	FailsSince int64  `json:"fails_since,omitempty"`
+	Check      string `json:"check,omitempty"`   // of a script: the kind of its built-in check
+	Primary    bool   `json:"primary,omitempty"` // the script should pass on exactly one director
 }
 
 // Trackers lists everything that instances track except interfaces, in file order.
@@ -50,6 +54,11 @@ func (e *Elector) Trackers() []TrackerStatus {
 			Health: t.Health().String(), Exit: t.exit, Value: t.Value()}
 		if t.Health() == vrrp.HealthBad {
 			s.FailsSince = t.pushed
+		}
+		if sc := t.script; sc != nil {
+			if s.Primary = sc.Primary.V; sc.Check != nil {
+				s.Check = sc.Check.Kind
+			}
 		}
 		out = append(out, s)
 	}
@@ -95,7 +104,7 @@ func (e *Elector) configureTrackers(c *config.Config) {
 		if at >= 0 {
 			t.Tracker, t.judged, t.running, t.due, t.since, t.exit = old[at].Tracker, old[at].judged,
 				old[at].running, old[at].due, old[at].since, old[at].exit
-			t.pushed = old[at].pushed
+			t.pushed, t.stale, t.staleAt = old[at].pushed, old[at].stale, old[at].staleAt
 			t.Reconfigure(cfg)
 		} else if t.Tracker, t.due = vrrp.NewTracker(cfg), e.now; !e.causes.First {
 			t.pushed = e.generations.Number
@@ -105,12 +114,16 @@ func (e *Elector) configureTrackers(c *config.Config) {
 	resumes := e.resumesScripts()
 	for _, s := range c.Scripts {
 		t := &tracker{weight: s.Weight.V, reverse: s.Reverse, same: s.Command.Argv, script: s}
+		if s.Check != nil {
+			t.same = s.Check.Question()
+		}
 		add(vrrp.TrackerConfig{Kind: vrrp.TrackScript, Name: s.Name, Rise: s.Rise.V, Fall: s.Fall.V,
 			InitFail: s.InitFail && !resumes}, t)
 		if good, known := e.recovered.Scripts[s.Name]; known && resumes && t.Tracker != nil {
-			t.Resume(good)
+			t.Resume(good, map[bool]string{true: "passed", false: "failed"}[good]+" before the vrrp worker restarted")
 			t.judged = true
 		}
+		t.keepRole(old)
 	}
 	e.recovered.Scripts = nil
 	var watch event.WatchTrackers
@@ -192,7 +205,7 @@ func (t *tracker) tick(e *Elector) {
 	}
 	t.running = true
 	t.due = e.now + interval // from start to start; a run still going at that instant delays the next
-	e.emit(event.RunScript{Script: t.script.Name, Command: t.script.Command, Timeout: timeout})
+	e.emit(event.RunScript{Script: t.script.Name, Command: t.script.Command, Check: t.script.Check, Timeout: timeout})
 }
 
 // tracked applies a result to a tracker.
@@ -213,12 +226,34 @@ func (e *Elector) scriptResult(ev event.ScriptResult) {
 	}
 	e.tracked(vrrp.TrackScript, ev.Script, func(t *tracker) bool {
 		t.running, t.exit, t.refusal = false, ev.ExitCode, ev.Refusal
-		if ev.Disabled {
+		was := t.stale
+		t.stale = ""
+		switch decided := t.Health() == vrrp.HealthGood || t.Health() == vrrp.HealthBad; {
+		case t.script.Primary.V: // a host is the primary only while the script says so
+		case ev.Skipped && decided:
+			if t.stale = event.ScriptOutcome(ev); was == "" {
+				t.staleAt = e.now
+			}
+			return false
+		case ev.Disabled || ev.Skipped:
 			return t.Disable(event.ScriptOutcome(ev))
 		}
 		t.judged = t.judged || ev.ExitCode != 0 && t.Health() == vrrp.HealthBad
 		return t.Result(e.now, ev.ExitCode == 0, event.ScriptOutcome(ev))
 	})
+}
+
+// keepRole gives a changed "primary" script the verdict of its predecessor. Without any verdict, every director
+// could take the VIP until the first result.
+func (t *tracker) keepRole(old []*tracker) {
+	if t.Tracker == nil || !t.script.Primary.V || t.judged {
+		return
+	}
+	for _, o := range old {
+		if o.script != nil && o.script.Name == t.script.Name && o.Health() != vrrp.HealthUnknown {
+			t.Resume(o.Health() == vrrp.HealthGood, o.Detail())
+		}
+	}
 }
 
 // changed reports and applies a new verdict.
@@ -255,15 +290,28 @@ func (e *Elector) badTrackers() (out []event.Condition) {
 				Todo: "check the BFD neighbour and the path to it; the neighbour's BFD configuration must " +
 					"list this director's address"})
 		}
+		if t.stale != "" {
+			out = append(out, event.Condition{Kind: event.EventScriptStale, Subject: t.Config().Name, SinceAt: t.staleAt,
+				Text: fmt.Sprintf("vrrp_script %s cannot be run, so its last result (%s) stays in force: %s",
+					t.Config().Name, t.Health(), t.stale), Todo: t.remedy()})
+		}
 		if t.Health() == vrrp.HealthDisabled {
 			out = append(out, event.Condition{Kind: event.EventScriptDisabled, Subject: t.Config().Name, Reported: true,
 				SinceAt: t.since,
 				Text: "vrrp_script cannot be started and is ignored by the instances that track it: " +
 					t.Detail(),
-				Todo: event.RemedyToStart(t.refusal)})
+				Todo: t.remedy()})
 		}
 	}
 	return out
+}
+
+// remedy says what to do about a script that cannot be run.
+func (t *tracker) remedy() string {
+	if t.script.Check != nil && t.refusal == (checker.Refusal{}) {
+		return "fix the cause on this director; a check needs a free socket, and its source address and interface"
+	}
+	return event.RemedyToStart(t.refusal)
 }
 
 // line translates one line of a track block.

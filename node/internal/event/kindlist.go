@@ -84,6 +84,7 @@ func Kinds() []EventKind {
 		"route.withheld",
 		"script.disabled",
 		"script.down",
+		"script.stale",
 		"script.stops-keepalived",
 		"script.up",
 		"server.drain",

@@ -16,6 +16,8 @@ type ScriptResult struct {
 	Detail   string          // "exit 1", "timed out after 2s", "/x: no such file or directory"
 	Disabled bool            // it cannot be started, which says nothing about what it checks
 	Refusal  checker.Refusal // if Disabled
+	// Skipped means that this host could not attempt a built-in check, for example without a free socket.
+	Skipped bool
 }
 
 // ScriptOutcome describes how a script ended.
@@ -51,6 +53,7 @@ type BFDSession struct {
 type RunScript struct {
 	Script  string
 	Command config.Command
+	Check   *config.Check // a built-in check, instead of Command
 	Timeout time.Duration
 }
 

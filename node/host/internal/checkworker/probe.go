@@ -1,7 +1,6 @@
 package checkworker
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -37,7 +36,6 @@ func probeSlots() (plain, others int) {
 type prober struct {
 	loop    *loop.Loop
 	scripts *notify.Scripts
-	policy  *scriptpolicy.Policy
 	batch   *probe.Batch    // runs the plain checks
 	next    []probe.Attempt // plain checks of the current step
 	slots   chan struct{}   // a semaphore for all other checks
@@ -45,13 +43,13 @@ type prober struct {
 	sources *probe.Sources
 }
 
-func newProber(l *loop.Loop, scripts *notify.Scripts, policy *scriptpolicy.Policy) (*prober, error) {
+func newProber(l *loop.Loop, scripts *notify.Scripts) (*prober, error) {
 	plain, others := probeSlots()
 	batch, err := probe.NewBatch(plain, func(list []probe.Answer) { l.Post(list) })
 	if err != nil {
 		return nil, fmt.Errorf("cannot set up health checks: %w", err)
 	}
-	return &prober{loop: l, scripts: scripts, policy: policy, batch: batch,
+	return &prober{loop: l, scripts: scripts, batch: batch,
 		slots: make(chan struct{}, others), twins: newTwins()}, nil
 }
 
@@ -88,7 +86,7 @@ func (p *prober) run(a node.RunProbe) {
 		return
 	}
 	began := time.Now()
-	r := attempt(ctx, p.scripts, p.policy, a.Check.For(a.Server))
+	r := p.scripts.Probe(ctx, a.Check.For(a.Server))
 	<-p.slots
 	p.loop.Post([]probe.Answer{{ID: string(a.ID), Took: time.Since(began), Result: r}})
 }
@@ -100,29 +98,8 @@ func NewProber(g config.Global, p *scriptpolicy.Policy) (run func(context.Contex
 	scripts := notify.NewScripts(slog.New(slog.DiscardHandler), func(node.ScriptResult) {})
 	scripts.SetIdentity(spawn.IdentityOf(g))
 	scripts.Spawn.Policy = p
-	return func(ctx context.Context, c *config.Check) checker.Result {
-		return attempt(ctx, scripts, p, c)
-	}, scripts.Close
+	return scripts.Probe, scripts.Close
 }
 
 // isPlain reports whether a check can be batched. Batched checks bypass the policy.
 func isPlain(c *config.Check) bool { return probe.Fits(c) && !scriptpolicy.IsMetadata(c.ConnectIP.V) }
-
-// attempt runs a check. If the policy forbids its files or its address, it is skipped and changes
-// nothing.
-func attempt(ctx context.Context, scripts *notify.Scripts, p *scriptpolicy.Policy, c *config.Check) checker.Result {
-	err := p.Checks(c.ConnectIP.V)
-	if c.HTTP != nil && c.HTTP.TLS != nil {
-		for _, f := range c.HTTP.TLS.Read() {
-			err = cmp.Or(err, p.Reads(f.V))
-		}
-		if ca := c.HTTP.TLS.CA.V; ca != "" && p.Reads(ca) != nil {
-			c = c.WithoutCA() // it only completes the client's chain, so the check can run without it
-		}
-	}
-	if err != nil {
-		return checker.Result{OK: true, Skipped: true, Silent: true, Detail: scriptpolicy.WithRemedy(err).Error(),
-			Refusal: checker.RefusalOf(err)}
-	}
-	return probe.Run(ctx, probe.Host{Run: scripts.Run}, c)
-}

@@ -123,7 +123,7 @@ func (w *worker) openKernel() {
 func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
 	w.notifiers = loop.NewNotifiers(w.loop)
 	w.openKernel()
-	if w.prober, err = newProber(w.loop, w.notifiers.Scripts, w.cfg.Policy()); err != nil {
+	if w.prober, err = newProber(w.loop, w.notifiers.Scripts); err != nil {
 		return err
 	}
 	trouble := w.loop.ErrorSink()
