@@ -37,6 +37,8 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 			rest = strings.TrimSpace(rest + " " + w.Text)
 		}
 		hint = "remove the punctuation: " + lex.Shorten(strings.TrimSpace(n+" "+strings.TrimLeft(rest, "=: ")))
+	} else if path == "vrrp_script" && s.IsBlock && d.schema.Lookup("virtual_server.real_server", kw) != nil {
+		hint = `use a "script" line, or one of ` + strings.Join(schema.ScriptChecks, ", ")
 	} else if block, ok := d.schema.BGPBlockOf(path, kw); ok {
 		hint = kw + " belongs " + schema.Where(block)
 	} else if n, ok := d.schema.Nearest(path, kw); ok {

@@ -20,6 +20,10 @@ type siteAction struct {
 func everySite(combination) bool      { return true }
 func clustered(c combination) bool    { return !c.has(standalonePair) }
 func speaksBGP(c combination) bool    { return c.has(bgpVIP, activeActive) }
+func hasPrimary(c combination) bool   { return c.has(onPrimary) }
+func elects(c combination) bool       { return !c.has(onPrimary) }
+func steerable(c combination) bool    { return clustered(c) && elects(c) }
+func reroutes(c combination) bool     { return speaksBGP(c) && (elects(c) || !c.has(bgpVIP)) }
 func clusteredLVS(c combination) bool { return clustered(c) && c.needsIPVS() }
 
 var siteActions = []siteAction{
@@ -28,20 +32,22 @@ var siteActions = []siteAction{
 	{"restart-checker", everySite, restartWorker("checker")},
 	{"restart-cluster", clustered, restartWorker("cluster")},
 	{"restart-bgp", speaksBGP, restartWorker("bgp")},
-	{"reboot", everySite, (*combinedSite).reboot},
+	{"reboot", elects, (*combinedSite).reboot},
 	{"push", everySite, (*combinedSite).pushChange},
 	{"rollback", clustered, (*combinedSite).rollBack},
-	{"drain", clustered, (*combinedSite).drain},
-	{"failover", clustered, (*combinedSite).failOver},
+	{"drain", steerable, (*combinedSite).drain},
+	{"failover", steerable, (*combinedSite).failOver},
 	{"rs", clusteredLVS, (*combinedSite).editServers},
 	{"local", clustered, (*combinedSite).changeLocally},
 	{"member", clustered, (*combinedSite).addAndRemoveMember},
 	{"rekey", clustered, (*combinedSite).rekey},
-	{"power-loss", everySite, (*combinedSite).losePower},
-	{"service-death", everySite, (*combinedSite).loseService},
+	{"power-loss", elects, (*combinedSite).losePower},
+	{"service-death", elects, (*combinedSite).loseService},
 	{"total-outage", everySite, (*combinedSite).loseEverything},
 	{"server-death", combination.needsIPVS, (*combinedSite).loseServer},
-	{"session-loss", speaksBGP, (*combinedSite).loseSession},
+	{"session-loss", reroutes, (*combinedSite).loseSession},
+	{"switchover", hasPrimary, (*combinedSite).switchOver},
+	{"primary-loss", hasPrimary, (*combinedSite).losePrimary},
 }
 
 // The times of the manual, for adverts every second.
@@ -67,6 +73,9 @@ func (s *combinedSite) backup(r *rand.Rand) string {
 
 // preferred returns the director that has the VIPs when nothing is wrong, or otherwise under nopreempt.
 func (s *combinedSite) preferred(otherwise string) string {
+	if s.has(onPrimary) {
+		return s.primary
+	}
 	if s.has(withNopreempt) {
 		return otherwise
 	}
@@ -147,6 +156,31 @@ func (s *combinedSite) losePower(*rand.Rand) {
 	p := promise{outage: outage, to: anyOther, only: s.usedBy(d), lasts: true}
 	s.judge.step("cut the power of "+d, p.because("host-down", d), func() { s.powerOff(d) })
 	s.powerOn(d)
+}
+
+// switchOver moves the primary. Its successor leaves FAULT, and then waits for adverts like any backup.
+func (s *combinedSite) switchOver(r *rand.Rand) {
+	from, to := s.primary, s.backup(r)
+	p := promise{outage: s.scriptInterval() + vrrpDown, to: to, only: func(v siteVIP) bool { return v.instance != "" }}
+	s.judge.step("make "+to+" the primary", p.because("check-failed", from), func() {
+		s.demote()
+		s.promote(to)
+	})
+}
+
+// losePrimary cuts the primary's power. It returns as a replica, which moves nothing.
+func (s *combinedSite) losePrimary(r *rand.Rand) {
+	from, to := s.primary, s.backup(r)
+	p := promise{outage: s.scriptInterval() + vrrpDown, to: to, only: s.usedBy(from), lasts: true}
+	if s.has(withLeases) {
+		p.outage = leaseDown
+	}
+	s.judge.step("cut the power of the primary "+from, p.because("host-down", from), func() {
+		s.powerOff(from)
+		s.demote()
+		s.promote(to)
+	})
+	s.powerOn(from)
 }
 
 // push applies s.file as the manual says: by a push, or by a reload of each standalone director.

@@ -34,6 +34,9 @@ const (
 	withVMAC      trait = "vmac"
 	withGroup     trait = "group"
 	withNotify    trait = "notify"
+
+	builtInCheck trait = "builtin" // instead of a script
+	onPrimary    trait = "primary" // built-in checks, one of which passes on one director only
 )
 
 // properties are the dimensions of the combination test.
@@ -43,6 +46,7 @@ var properties = [...][]trait{
 	{ipv4Only, ipv6Only, dualStack},
 	{"", onRaft, onEtcd},
 	{"", withLeases}, {"", withNopreempt}, {"", withUnicast}, {"", withVMAC}, {"", withGroup}, {"", withNotify},
+	{"", builtInCheck, onPrimary},
 }
 
 // A combination has one trait of each property.

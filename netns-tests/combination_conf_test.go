@@ -11,6 +11,7 @@ import (
 const (
 	farmPort  = 80
 	localPort = 81
+	rolePort  = 82 // served only by the primary
 )
 
 // siteVIP is an address that clients of a site use.
@@ -72,8 +73,15 @@ func (s *combinedSite) render(f siteFile) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("# revision %d\nglobal_defs {\n script_user root\n enable_script_security\n}", f.revision)
-	line("vrrp_script service {\n script %q\n interval %d\n timeout 10\n}",
-		fmt.Sprintf("/bin/bash -c 'exec 3</dev/tcp/127.0.0.1/%d'", localPort), int(s.scriptInterval().Seconds()))
+	test := fmt.Sprintf(`script "/bin/bash -c 'exec 3</dev/tcp/127.0.0.1/%d'"`, localPort)
+	const builtIn = "TCP_CHECK {\n  connect_port %d\n }"
+	if s.has(builtInCheck, onPrimary) {
+		test = fmt.Sprintf(builtIn, localPort)
+	}
+	line("vrrp_script service {\n %s\n interval %v\n timeout 10\n}", test, s.scriptInterval().Seconds())
+	if s.has(onPrimary) {
+		line("vrrp_script role {\n "+builtIn+"\n timeout 10\n primary\n}", rolePort)
+	}
 	if s.has(withGroup) {
 		line("vrrp_sync_group BOTH {\n group {\n  VI_A\n  VI_B\n }\n sync_group_tracking_weight\n}")
 	}
@@ -102,7 +110,11 @@ func (s *combinedSite) renderInstance(line func(string, ...any), f siteFile, v s
 	for i, d := range f.directors {
 		line(" @%s priority %d", d, 200-20*i)
 	}
-	line(" track_script {\n  service\n }")
+	line(" track_script {\n  service")
+	if s.has(onPrimary) {
+		line("  role")
+	}
+	line(" }")
 	if s.has(withNopreempt) {
 		line(" nopreempt")
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -36,11 +37,13 @@ type combinedSite struct {
 	sessions     []netip.Addr      // the directors' addresses, in the order of the router's protocols
 	stopServing  map[string]func() // by host
 	down         map[string]bool   // directors whose clusterd does not run
+	primary      string            // the director that serves rolePort, or ""
+	demote       func()
 	judge        *siteJudge
 }
 
 func (s *combinedSite) scriptInterval() time.Duration {
-	if s.needsIPVS() {
+	if s.needsIPVS() && !s.has(builtInCheck, onPrimary) {
 		return 3 * time.Second // a process is expensive in a guest
 	}
 	return time.Second
@@ -75,7 +78,19 @@ func buildSite(t *testing.T, c combination, release string) *combinedSite {
 			s.install(d, filepath.Join(os.Getenv(binEnv), release))
 		}
 	}
+	if c.has(onPrimary) {
+		s.promote("d2") // not the director with the highest priority
+		t.Cleanup(func() { s.demote() })
+	}
 	return s
+}
+
+// promote makes a director the primary.
+func (s *combinedSite) promote(d string) {
+	s.Helper()
+	stop, err := lab.Serve(s.lab.Host(d), lab.TCP, rolePort)
+	s.check(err)
+	s.primary, s.demote = d, sync.OnceFunc(stop)
 }
 
 // formSite is buildSite, but returns when the directors run the configuration.
