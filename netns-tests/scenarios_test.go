@@ -32,7 +32,7 @@ var played = []string{
 	"vrid-conflict-same-vip", "vrid-conflict-interval", "stranger-other-vips", "duplicate-vip",
 	"arp-poisoned",
 	"vip-deleted-by-hand", "nopreempt-fault", "crash-loop", "two-segments", "sync-group", "half-open-port",
-	"address-table-full",
+	"address-table-full", "built-in-check",
 	"advert-larger-than-mtu", "unicast-peers", "ah-authentication", "link-and-script",
 	"igmp-snooping-no-querier",
 	"sync-group-split", "owner-crash-ipv6", "dual-stack",

@@ -200,6 +200,10 @@ func (s *session) sleep(d time.Duration) error {
 // scriptLine finds the program of a vrrp_script block.
 var scriptLine = regexp.MustCompile(`(?s)(vrrp_script\s+(\S+)\s*\{[^}]*?\bscript\s+)("[^"]*"|\S+)`)
 
+// checkBlock finds the built-in check of a vrrp_script. A scenario's hosts run no such service, so a program takes
+// its place.
+var checkBlock = regexp.MustCompile(`(vrrp_script\s+\S+\s*\{[^{}]*?)\b[A-Z]+_(?:CHECK|GET)\s*\{(?:[^{}]|\{[^{}]*\})*\}`)
+
 // guestInterval is the shortest advert interval that a guest keeps, see package sim/uml.
 const guestInterval = 50 * time.Millisecond
 
@@ -255,6 +259,7 @@ func (h *host) configure(text string) error {
 		s.addVIPs(c)
 		s.watch.look(s)
 	})
+	text = checkBlock.ReplaceAllString(text, "${1}script -\n")
 	if text, err = substitute(text, scriptLine, h.makeScript); err != nil {
 		return err
 	}
