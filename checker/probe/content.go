@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"quorate/checker"
 	"quorate/config"
@@ -56,7 +58,7 @@ func interrupted(ctx context.Context, c *config.Check, resp *response, err error
 // judgeContent returns why the body fails the check's digest or regex, or "" if it passes. It is enough that one of
 // the two readings of the body passes, but a forbidden pattern in keepalived's reading always fails.
 func judgeContent(ctx context.Context, c *config.Check, u *config.URL, resp *response) string {
-	m := matcher{url: u}
+	m := matcher{url: u, limit: regexLimitOf(ctx)}
 	err := resp.readBody(math.MaxInt64)
 	limit := limitError("")
 	cut := errors.As(err, &limit)
@@ -71,7 +73,7 @@ func judgeContent(ctx context.Context, c *config.Check, u *config.URL, resp *res
 	case !cut && !broken(c, resp.drain()) && rawPasses():
 		return ""
 	case err == nil:
-		return m.problem
+		return cmp.Or(m.gaveUp, m.problem)
 	}
 	return interrupted(ctx, c, resp, err)
 }
@@ -79,7 +81,9 @@ func judgeContent(ctx context.Context, c *config.Check, u *config.URL, resp *res
 // matcher tests bodies against the digest and the regex of a url. It does not search the same text twice.
 type matcher struct {
 	url     *config.URL
-	problem string // of the last body
+	limit   time.Duration // of one search
+	problem string        // of the last body
+	gaveUp  string        // the problem of a search that did not finish
 
 	searched     bool
 	text         []byte
@@ -96,18 +100,20 @@ func (m *matcher) passes(b *body) bool {
 
 func (m *matcher) passesRegex(b *body) bool {
 	if m.url.Regex.V != "" && (!m.searched || !bytes.Equal(m.text, b.text)) {
-		m.searched, m.text, m.regexProblem = true, b.text, search(m.url, b)
+		m.searched, m.text, m.regexProblem = true, b.text, m.search(b)
 	}
 	m.problem = m.regexProblem
 	return m.problem == ""
 }
 
-// search returns why a body fails the regex of a url, or "" if it passes.
-func search(u *config.URL, b *body) string {
-	found, err := match(u, string(b.text))
+// search returns why a body fails the regex, or "" if it passes.
+func (m *matcher) search(b *body) string {
+	u := m.url
+	found, err := match(u, string(b.text), m.limit)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("regex %q: %v; simplify the pattern", u.Regex.V, err)
+		m.gaveUp = fmt.Sprintf("regex %q: %v; simplify the pattern", u.Regex.V, err)
+		return m.gaveUp
 	case found != u.NoMatch:
 		return ""
 	case found && strings.HasSuffix(u.Regex.V, "$"):
@@ -123,7 +129,7 @@ func search(u *config.URL, b *body) string {
 		// keepalived restarts its search at every read, where ^ matches again.
 		lines := *u
 		lines.Options = append(slices.Clip(u.Options), "multiline")
-		if found, _ := match(&lines, string(b.text)); found {
+		if found, _ := match(&lines, string(b.text), m.limit); found {
 			return fmt.Sprintf("regex %q does not match at the start of the page, but matches a later "+
 				"line; add regex_options multiline", u.Regex.V)
 		}

@@ -41,7 +41,7 @@ func TestLikePCRE2(t *testing.T) {
 			if grep.ProcessState == nil || grep.ProcessState.ExitCode() > 1 {
 				t.Fatalf("grep -P %s: %v", pattern, err)
 			}
-			if got, no := match(url(pattern), page); no != nil || got != (err == nil) {
+			if got, no := match(url(pattern), page, regexLimit); no != nil || got != (err == nil) {
 				t.Errorf("%s in %q: %v %v, grep says %v", pattern, page, got, no, err == nil)
 			}
 		}
@@ -54,7 +54,7 @@ func TestRegexOffsets(t *testing.T) {
 		for from, want := range map[int]bool{5: true, 6: false} {
 			u := url("(?<=é)ok", options...)
 			u.MinOffset.V, u.MaxOffset = from, config.Value[int]{V: 5, Set: true}
-			if got, err := match(u, "é é"+"ok"); err != nil || got != want {
+			if got, err := match(u, "é é"+"ok", regexLimit); err != nil || got != want {
 				t.Errorf("%v from byte %d: %v %v", options, from, got, err)
 			}
 		}

@@ -59,6 +59,20 @@ func Run(ctx context.Context, h Host, c *config.Check) checker.Result {
 	return r
 }
 
+// overallTimeout is why an attempt was ended, whatever step it had reached.
+type overallTimeout time.Duration
+
+func (d overallTimeout) Error() string { return "no answer within " + time.Duration(d).String() }
+
+// WithTimeout returns a context that limits a whole attempt of c to d, which must be at least its connect_timeout.
+// A UDP_CHECK keeps its own timeout, because silence until then can be its success.
+func WithTimeout(ctx context.Context, c *config.Check, d time.Duration) (context.Context, context.CancelFunc) {
+	if c.UDP != nil {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeoutCause(ctx, d, overallTimeout(d))
+}
+
 // maxDetail is how much of what a server says goes into logs, mails and status.
 const maxDetail = 300
 
@@ -207,6 +221,9 @@ func words(ctx context.Context, err error, c *config.Check) string {
 	case ctx.Err() != nil && errors.Is(ctx.Err(), context.Canceled):
 		return "cancelled"
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &netErr) && netErr.Timeout():
+		if total, ok := errors.AsType[overallTimeout](context.Cause(ctx)); ok {
+			return total.Error()
+		}
 		if ctx.Err() != nil {
 			return "no answer before the check's deadline"
 		}

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -19,6 +20,21 @@ const (
 	regexLimit = time.Second
 	regexStack = 1 << 20 // words
 )
+
+type regexLimitKey struct{}
+
+// WithRegexLimit returns a context in which a search gives up after d, instead of a second. regexp2 reads the time
+// every 100 ms, so the search can take that much longer.
+func WithRegexLimit(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, regexLimitKey{}, d)
+}
+
+func regexLimitOf(ctx context.Context) time.Duration {
+	if d, ok := ctx.Value(regexLimitKey{}).(time.Duration); ok {
+		return d
+	}
+	return regexLimit
+}
 
 // regexOptions are the PCRE2 names that keepalived takes and that change what a pattern finds. The
 // others only say how PCRE2 works.
@@ -57,11 +73,12 @@ func compile(pattern string, options []string) (re *regexp2.Regexp, utf bool, er
 
 // match looks for the regex of a url in a page, from regex_min_offset on, beginning at
 // regex_max_offset at the latest.
-func match(u *config.URL, text string) (bool, error) {
+func match(u *config.URL, text string, limit time.Duration) (bool, error) {
 	re, utf, err := compile(u.Regex.V, u.Options)
 	if err != nil {
 		return false, err
 	}
+	re.MatchTimeout = limit
 	return find(re, utf, u, text)
 }
 
@@ -80,7 +97,7 @@ func find(re *regexp2.Regexp, utf bool, u *config.URL, text string) (bool, error
 	case errors.Is(err, regexp2.ErrBacktrackingStackLimit):
 		return false, errors.New("gave up: too much backtracking")
 	case err != nil:
-		return false, fmt.Errorf("gave up after %s", regexLimit)
+		return false, fmt.Errorf("gave up after %s", re.MatchTimeout)
 	case m == nil:
 		return false, nil
 	}

@@ -80,7 +80,7 @@ func FuzzRegexOffsets(f *testing.F) {
 			at := strings.IndexByte(page[from:], 'x')
 			want = at >= 0 && int(from)+at <= int(to)
 		}
-		if got, err := match(u, page); got != want || err != nil {
+		if got, err := match(u, page, regexLimit); got != want || err != nil {
 			t.Errorf("%t %v, want %t", got, err, want)
 		}
 	})

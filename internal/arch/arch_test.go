@@ -83,7 +83,7 @@ var layer = map[string][]string{
 		"config", "vrrp"},
 	"node/host/lookout":    {"node/host/internal/neigh", "internal/nowait", "node", "node/host/clock", "node/host/frame", "node/host/rtnetlink"},
 	"node/host/netns":      {"config", "ipvs", "ipvs/kernel", "node/host/rtnetlink"},
-	"node/host/notify":     {"checker", "internal/scriptpolicy", "node/host/internal/spawn", "internal/textfile", "internal/nowait", "checker/probe", "config", "node", "node/host/supervisor"},
+	"node/host/notify":     {"checker", "internal/scriptpolicy", "node/host/internal/spawn", "internal/textfile", "internal/nowait", "internal/procs", "checker/probe", "config", "node", "node/host/supervisor"},
 	"node/host/numbers":    {"internal/nowait", "internal/scriptpolicy", "internal/textfile", "config", "node", "node/host/supervisor"},
 	"node/host/proc":       {"internal/nowait", "node", "config", "vrrp"},
 	"node/host/realserver": {"node/host/supervisor"},

@@ -40,7 +40,7 @@ func (g *Governor) Busy() {
 // Look is to be called once a second, by one goroutine. It does not block.
 func (g *Governor) Look() {
 	if g != nil {
-		g.look(cpuTime())
+		g.look(CPUTime())
 	}
 }
 
@@ -64,7 +64,8 @@ func (g *Governor) apply() {
 	}
 }
 
-func cpuTime() time.Duration {
+// CPUTime returns the CPU time that this process has used.
+func CPUTime() time.Duration {
 	var ts unix.Timespec
 	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_PROCESS_CPUTIME_ID, // cannot fail
 		uintptr(unsafe.Pointer(&ts)), 0)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"runtime/debug"
-	"time"
 
 	"quorate/checker"
 	"quorate/checker/probe"
@@ -34,9 +33,6 @@ func (s *Scripts) Probe(ctx context.Context, c *config.Check) checker.Result {
 	return probe.Run(ctx, probe.Host{Run: s.Run}, c)
 }
 
-// timeoutSlack lets a probe's own timeout expire first, because its message is more exact.
-const timeoutSlack = 20 * time.Millisecond
-
 // checkOnce runs the built-in check of a vrrp_script.
 func (s *Scripts) checkOnce(ctx context.Context, a node.RunScript) (result node.ScriptResult) {
 	defer func() { // a server's response must not be able to end the elections
@@ -47,7 +43,11 @@ func (s *Scripts) checkOnce(ctx context.Context, a node.RunScript) (result node.
 				Detail: fmt.Sprint("internal error: ", v)}
 		}
 	}()
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout+timeoutSlack)
+	if readsContent(a.Check) {
+		defer s.pace(ctx, a.Script)()
+		ctx = probe.WithRegexLimit(ctx, regexLimit)
+	}
+	ctx, cancel := probe.WithTimeout(ctx, a.Check, a.Timeout)
 	defer cancel()
 	r := s.Probe(ctx, a.Check)
 	result = node.ScriptResult{Script: a.Script, Detail: r.Detail, Skipped: r.Skipped, Refusal: r.Refusal}

@@ -42,6 +42,7 @@ type Scripts struct {
 	closedAt      time.Time
 	orphans       map[string][]process // the previous worker's notify scripts, by subject
 	tracks        map[string]*track
+	pauses        map[string]time.Time // by vrrp_script: when a costly check may run again
 	queues        map[string]*queue
 	strays        map[string]*strays // by program
 	closed        bool
@@ -62,7 +63,7 @@ func NewScripts(log *slog.Logger, out func(node.ScriptResult)) *Scripts {
 	life, quit := context.WithCancel(context.Background())
 	return &Scripts{log: log, Spawn: spawn.New(), out: out, id: spawn.DefaultIdentity(),
 		tracks: map[string]*track{}, queues: map[string]*queue{},
-		strays: map[string]*strays{}, life: life, quit: quit,
+		strays: map[string]*strays{}, pauses: map[string]time.Time{}, life: life, quit: quit,
 		pacing: defaultPacing, abandoned: make(chan struct{})}
 }
 
