@@ -21,9 +21,9 @@ import (
 func Why(ctx context.Context, c *api.Client, name string, since time.Time, before time.Duration) (*why.Story,
 	*api.Events, error) {
 	vip, _ := netip.ParseAddr(name)
-	mayBeRouted := false
+	mayBeRouted, standalone := false, false
 	if own, err := c.Node(ctx); err == nil {
-		mayBeRouted = own.BGP != nil || own.Store.Self.Witness
+		mayBeRouted, standalone = own.BGP != nil || own.Store.Self.Witness, own.Standalone != ""
 		for _, i := range own.Instances {
 			if slices.ContainsFunc(i.VIPs, func(v string) bool {
 				a, ok := health.VIPAddr(v)
@@ -39,6 +39,9 @@ func Why(ctx context.Context, c *api.Client, name string, since time.Time, befor
 		return nil, nil, err
 	}
 	s, err := why.Explain(es, name, before)
+	if err == nil {
+		s.Standalone = standalone
+	}
 	if name == "" && err != nil { // no failover: explain the route that changed last
 		for _, e := range es.Entries {
 			if e.Event.Subject() == "route" {

@@ -38,6 +38,8 @@ type Story struct {
 	Now    string   `json:"now,omitempty"`
 	Unseen []string `json:"unseen,omitempty"` // what could not be looked at
 	Silent int      `json:"silent,omitempty"` // so many directors have not answered
+	// Standalone says that the director belongs to no cluster, so its journal was the only one.
+	Standalone bool `json:"standalone,omitempty"`
 	// Undone is the move before, if this one has only brought the address back.
 	Undone *Story       `json:"undone,omitempty"`
 	Before []node.Entry `json:"before"` // what else was news shortly before

@@ -115,6 +115,9 @@ func showTransition(w io.Writer, s *why.Story, rows int) {
 		console.Say(w, "%s was released by %s at %s; the current owner is unknown because %s not answer\n",
 			console.Name(t.Instance), t.Node, at, map[bool]string{true: "another director does",
 				false: fmt.Sprintf("%d directors do", s.Silent)}[s.Silent == 1])
+	case t.From == "MASTER" && s.Standalone:
+		console.Say(w, "%s was released by %s at %s; a standalone director does not record who took over\n",
+			console.Name(t.Instance), t.Node, at)
 	case t.From == "MASTER":
 		console.Say(w, "%s lost its owner (%s) at %s, and no director has taken over\n", console.Name(t.Instance),
 			t.Node, at)
