@@ -74,10 +74,10 @@ func Read(main string, src config.Source, node string, nodes []string) (trees ma
 	return trees, ds, as
 }
 
-// withParts adds what the health checks cannot do, and what is wrong with programs that are on this
-// host. It need not be the host that will run them, so those that are not here say nothing.
+// withParts adds what the health checks cannot do, which scripts could be built-in checks, and what is wrong with
+// programs that are on this host. It need not be the host that will run them, so missing ones are not reported.
 func withParts(ds config.Diagnostics, cfg *config.Config) config.Diagnostics {
-	for _, d := range judge.Parts(cfg, "this host") {
+	for _, d := range append(judge.Parts(cfg, "this host"), cfg.SuggestBuiltIn()...) {
 		known := slices.ContainsFunc(ds, func(k config.Diagnostic) bool {
 			return k.Pos == d.Pos && k.Code == d.Code
 		})
