@@ -53,7 +53,7 @@ var seconds = map[string]time.Duration{
 	"TestMessages": 60, "TestSlowNotifyScript": 50, "TestSplitBrainOfPartitionIsReported": 45,
 	"TestManual/docs-incidents.md": 45, "TestAlertsOfLargePoolAndSplitBrain": 40, "TestEtcdIsGone": 40,
 	"TestMajorityLost": 40, "TestOneOwnerByLease": 40, "TestManual/docs-operate.md": 40,
-	"TestManual/docs-zh-operate.md": 40, "TestManual/docs-examples-nginx-vip.md": 40,
+	"TestManual/docs-zh-operate.md":        40,
 	"TestManual/docs-examples-postgres.md": 50, "TestPostgresFormerPrimary": 60,
 	"TestDroppedDirectorReturns": 45, "TestVIPProbe": 75,
 	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,

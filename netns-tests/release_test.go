@@ -247,6 +247,10 @@ func upgradeFrom(t *testing.T, release string) {
 			routed := w.write("bgp.conf", text+"cluster {\n bgp {\n kernel_table 100\n announce VI_1\n }\n}\n")
 			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, routed), 7, "support the bgp block", "d1")
 		}
+		if h != "d1" && release == thirdRelease {
+			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, w.example("nginx.conf")), 7,
+				"HTTP_GET in a vrrp_script", "d1")
+		}
 		w.clientWorks(oldCtl, h, generation, text)
 		w.clientWorks(w.director(h).Clusterctl, "d1", generation, text)
 	}
