@@ -344,7 +344,7 @@ func (b backend) Move(c scenario.Move) error {
 		}
 		x := directors.One{Name: h.Name}
 		if h.d.proc != nil && !h.d.proc.paused {
-			x.Instances, x.BGP = h.d.proc.m.Status(), h.d.routing()
+			x.Instances, x.Trackers, x.BGP = h.d.proc.m.Status(), h.d.proc.m.Trackers(), h.d.routing()
 		}
 		d.List = append(d.List, x)
 	}

@@ -267,6 +267,14 @@ func Evaluate(base uint8, lines []Tracked) Evaluation {
 	return e
 }
 
+// CheckFails reports whether the line's script, process or service has failed and that lowers the priority.
+// A weighted file, interface or BFD session often expresses only a preference, and so does a reversed line.
+func (l Tracked) CheckFails() bool {
+	add, _ := l.effect()
+	return l.health == HealthBad && add < l.most() &&
+		(l.cfg.Kind == TrackScript || l.cfg.Kind == TrackProcess || l.cfg.Kind == TrackService)
+}
+
 // effect is what one line does: add to the priority, or vote for FAULT.
 func (l Tracked) effect() (add int, fault bool) {
 	if l.Weight == 0 {

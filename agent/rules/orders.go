@@ -37,7 +37,11 @@ func (w write) vipOrders(value []byte) error {
 	if err != nil {
 		return err
 	}
+	for k := range was { // earlier releases drop this field, and all members must come to the same verdict
+		was[k].WhileFailing = 0
+	}
 	for _, o := range list {
+		o.WhileFailing = 0
 		if err := errors.Join(o.Check(), identity.CheckName(o.Node)); err != nil {
 			return err
 		}

@@ -171,8 +171,8 @@ func moves(o Order, a api.MoveAnswer) (out []string) {
 			break
 		}
 		line := fmt.Sprintf("warning: %s has a failing tracker on %s: %s", m.Instance, m.To, m.Lowered)
-		if o.Verb == "failover" { // the failover's priority makes up for the tracker's weight
-			line += ". A manual failover overrides the tracker, so the VIP will stay on that director"
+		if o.Verb == "failover" {
+			line += ". The failover overrides this, but a failed script, process or service still yields to a healthy director"
 		}
 		out = append(out, line)
 	}

@@ -17,9 +17,10 @@ import (
 type One struct {
 	Name      string
 	Instances []node.InstanceStatus // none: it does not answer, or elects nobody
-	Unreached bool                  // it does not answer
-	Local     bool                  // it runs local changes that affect its clients
-	BGP       *announce.Status      // nil without a bgp block, or if it is not known
+	Trackers  []node.TrackerStatus
+	Unreached bool             // it does not answer
+	Local     bool             // it runs local changes that affect its clients
+	BGP       *announce.Status // nil without a bgp block, or if it is not known
 	// DrainedLocally says that it was drained with --local.
 	DrainedLocally bool
 }
@@ -167,7 +168,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 			return nil, nil, refuse("to see what to fix, run clusterctl status",
 				"no other director can take %s from %s%s", in, owner.node, why)
 		}
-		o.Node = to.node
+		o.Node = d.preferHealthy(*to, owner)
 	}
 	if err := d.fit(o.Node, owner); err != nil {
 		return nil, nil, err
@@ -191,6 +192,9 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 			m.Back = from.Preempt && d.own(*from, owner.node) > x.Priority && !d.keeps(claim{o.Node, x})
 		}
 		moves = append(moves, m)
+	}
+	if o.WhileFailing, err = d.whileFailing(to, owner); err != nil {
+		return nil, nil, err
 	}
 	if err := d.checkSessions(moves, "choose another director with --to"); err != nil {
 		return nil, nil, err
@@ -423,7 +427,8 @@ func (d All) beside(in node.InstanceStatus, owner string) *claim {
 }
 
 // above is the priority that a director needs to be better than all others for an instance,
-// whatever checks take from it now and give the others later.
+// whatever its preferences take from it now and trackers give the others later. It does not make up for a
+// failed check, because a director of an earlier release would then keep the VIP.
 func (d All) above(in node.InstanceStatus, name string) int {
 	most := in.MasterPriority // of a keepalived, for instance
 	for _, x := range d.List {
@@ -434,6 +439,9 @@ func (d All) above(in node.InstanceStatus, name string) int {
 	base := in.Base
 	if in.Order != nil {
 		base = max(base, in.Order.Priority)
+	}
+	if x, _ := d.director(name); x.failedCheck(in) != "" {
+		return max(most+1+base-in.Best, 1)
 	}
 	return max(most+1+base-in.Priority, 1)
 }

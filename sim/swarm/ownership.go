@@ -16,7 +16,11 @@ func Ownership(seed uint64) string {
 	d := &drill{writer: writer{dice: wire.NewStream(seed, "ownership/scenario")}, seed: seed}
 	fmt.Fprintf(&d.b, "# Random scenario (seed %d). Checks that the right director owns the VIP.\n", seed)
 	d.drawCluster()
-	drills[d.below(len(drills))](d)
+	run := drills[d.below(len(drills))]
+	if wire.NewStream(seed, "ownership/checks").Below(16) == 0 { // its own stream keeps the other seeds
+		run = (*drill).failedCheck
+	}
+	run(d)
 	d.say("check live")
 	return d.b.String()
 }
@@ -47,6 +51,7 @@ type drill struct {
 	keepalived string   // a node that runs keepalived and is not a member
 	cluster    []string // lines of the cluster block
 	instance   []string // further lines of each instance
+	weight     int      // of the vrrp_script chk, which the instances track; 0: there is none
 	second     bool     // there is a VI_2, with the priorities reversed
 	moved      bool     // the VIP 10.0.0.100 belongs to VI_2
 }
@@ -71,6 +76,9 @@ func (d *drill) conf() string {
 	var c strings.Builder
 	if len(d.cluster) > 0 {
 		fmt.Fprintf(&c, "cluster {\n    %s\n}\n", strings.Join(d.cluster, "\n    "))
+	}
+	if d.weight != 0 {
+		fmt.Fprintf(&c, "vrrp_script chk {\n    script /bin/true\n    weight %d\n}\n", d.weight)
 	}
 	instance := func(id int, priorities []int, vips string) {
 		fmt.Fprintf(&c, "vrrp_instance VI_%d {\n    interface eth0\n    virtual_router_id %d\n    version %d\n"+

@@ -26,6 +26,35 @@ func (d *drill) plannedMoves() {
 	}
 }
 
+// failedCheck: a failover does not keep the VIP from a healthy master while a check fails on its target,
+// however small the weight. It still works if the check fails everywhere.
+func (d *drill) failedCheck() {
+	everywhere := d.below(2) == 0
+	d.weight = []int{-1, 1}[d.below(2)]
+	if everywhere {
+		d.weight *= 2 + d.below(3)
+	}
+	d.instance = append(d.instance, "track_script {", "    chk", "}")
+	d.start()
+	if everywhere {
+		for _, n := range d.nodes {
+			d.say("script %s chk exit=1", n)
+		}
+		d.run(10 * time.Second)
+	}
+	to := d.anyBackup()
+	d.say("failover VI_1 %s", to)
+	d.run(d.between(8*time.Second, 12*time.Second))
+	d.say("expect owner=%s within=100ms", to)
+	if everywhere {
+		d.say("script %s chk exit=0", d.master())
+	} else {
+		d.say("script %s chk exit=1", to)
+	}
+	d.run(10 * time.Second)
+	d.say("expect client=c1 outage<=100ms served=%s", d.master())
+}
+
 // addressOwner: the VIP of an address owner is its own address, so it keeps the VIP even if it was
 // drained before it got priority 255.
 func (d *drill) addressOwner() {

@@ -187,7 +187,7 @@ func (s *Service) directors(ctx context.Context) (d directors.All) {
 		x := directors.One{Name: r.Member.Name, Unreached: r.Status == nil, Local: servesLocal(r.Status),
 			BGP: r.Status.Routing(), DrainedLocally: r.Status != nil && r.Status.Local != nil && r.Status.Local.Drain != nil}
 		if r.Status != nil && r.Status.Electing() {
-			x.Instances = r.Status.Instances
+			x.Instances, x.Trackers = r.Status.Instances, r.Status.Trackers
 		}
 		d.List = append(d.List, x)
 	}

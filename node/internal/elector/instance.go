@@ -173,7 +173,7 @@ func (i *instance) evaluate(e *Elector) {
 		}
 		joinsMaster = state == keepalivedMaster
 	}
-	i.own.tracks = i.tracks(e)
+	i.own.tracks, i.own.groupTracks = i.tracks(e), i.groupTracks(e)
 	d := i.decide(e, nil)
 	start := policy.Start{Inherited: adopt, Successor: successor}
 	for !i.started && start.Expires(d.Override) {
@@ -181,6 +181,7 @@ func (i *instance) evaluate(e *Elector) {
 		i.own.override = nil
 		d = i.decide(e, nil)
 	}
+	i.own.passed = i.own.passed || d.Override == i.own.override && !d.CheckFails
 	sum := d.Priority
 	i.best, i.lowered, i.own.failing = sum.Best, sum.Lowered, sum.Failing
 	if !adopt && !successor && !i.started && sum.Waiting {

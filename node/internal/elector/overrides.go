@@ -66,9 +66,20 @@ func (e *Elector) applyOverrides() {
 		in := i.input(e)
 		in.Commit = true
 		d := policy.Decide(&in)
-		i.own.override = d.Override
+		i.own.override, i.own.passed = d.Override, !d.CheckFails
 		i.constrain(e, d)
 	}
+}
+
+// groupTracks returns policy.Input.GroupTracks.
+func (i *instance) groupTracks(e *Elector) (lines []vrrp.Tracked) {
+	if i.group == nil || !i.group.cfg.TrackingWeights.V || len(e.overrides.active) == 0 {
+		return nil
+	}
+	for _, m := range i.movesWith() {
+		lines = append(lines, m.tracks(e)...)
+	}
+	return lines
 }
 
 // checkReach runs the reachability checks of masters. They wait while adverts may be unread.
@@ -113,8 +124,14 @@ func (i *instance) masterName(e *Elector) string {
 // forceTakeover replaces an unreachable master by an override that lasts until it answers again.
 func (i *instance) forceTakeover(e *Elector, master string) {
 	o := event.VIPOrder{Instance: i.cfg.Name, Relieves: master}
+	fails, above := false, 0
 	for _, m := range i.movesWith() {
-		o.Priority = max(o.Priority, m.decide(e, nil).Outbid)
+		d := m.decide(e, nil)
+		o.Priority = max(o.Priority, d.Outbid)
+		fails, above = fails || d.CheckFails, max(above, int(m.m.MasterPriority())+1)
+	}
+	if fails {
+		o.WhileFailing = above
 	}
 	if o.Check() == nil {
 		e.overrides.forced = append(e.overrides.forced, o)

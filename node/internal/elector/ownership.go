@@ -15,15 +15,17 @@ import (
 
 // ownership is an instance's input to the policy, where no other part keeps it.
 type ownership struct {
-	settings policy.Settings
-	tracks   []vrrp.Tracked  // as of the last evaluate
-	override *event.VIPOrder // in force
-	next     *event.VIPOrder // the override behind the priority that is being set
-	failing  []string        // see vrrp.Evaluation
-	blocked  bool            // see event.Mute
-	facts    event.Facts     // of the last transition
-	boost    boost
-	lease    lease
+	settings    policy.Settings
+	tracks      []vrrp.Tracked  // as of the last evaluate
+	groupTracks []vrrp.Tracked  // likewise, see policy.Input
+	override    *event.VIPOrder // in force
+	passed      bool            // see policy.Input
+	next        *event.VIPOrder // the override behind the priority that is being set
+	failing     []string        // see vrrp.Evaluation
+	blocked     bool            // see event.Mute
+	facts       event.Facts     // of the last transition
+	boost       boost
+	lease       lease
 
 	// The start of conditions in status:
 	evidenceSince, failingSince, waitsSince time.Duration
@@ -88,11 +90,13 @@ func (i *instance) input(e *Elector) policy.Input {
 			MasterPriority: i.m.MasterPriority()},
 		Director: policy.Director{CrashLoop: e.crashLoop.on, SyncPending: e.sync.pending,
 			PushStaged: e.generations.Staged != nil},
-		Lease:     i.leaseState(e),
-		Tracks:    i.own.tracks,
-		Boost:     i.own.boost.active(),
-		Overrides: e.overrides.active,
-		Applied:   i.own.override,
+		Lease:       i.leaseState(e),
+		Tracks:      i.own.tracks,
+		Boost:       i.own.boost.active(),
+		Overrides:   e.overrides.active,
+		Applied:     i.own.override,
+		Passed:      i.own.passed,
+		GroupTracks: i.own.groupTracks,
 	}
 }
 

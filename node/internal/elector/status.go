@@ -78,6 +78,7 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		Reason: i.last.reason, Detail: i.last.detail, Cause: i.last.cause, Trigger: i.last.trigger, Preempt: !i.cfg.NoPreempt.V,
 		Best: int(i.best), Lowered: i.lowered, Failing: slices.Clone(i.own.failing), Facts: i.own.facts,
 		Order:          i.own.override,
+		PreemptBelow:   i.cfg.PreemptBelow.V,
 		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(), Timing: e.generations.Running.Timing(i.cfg),
 		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
@@ -179,6 +180,8 @@ type InstanceStatus struct {
 	Cause    uint64     `json:"cause,omitempty"` // of the last transition, see Entry
 	Trigger  string     `json:"trigger,omitempty"`
 	Preempt  bool       `json:"preempt"`
+	// PreemptBelow is the value of preempt_below, if it is set.
+	PreemptBelow int `json:"preempt_below,omitempty"`
 	// the last split brain, for an hour after its end
 	SplitBrain *SplitBrain `json:"split_brain,omitempty"`
 	// counters

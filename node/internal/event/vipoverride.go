@@ -13,12 +13,17 @@ type VIPOrder struct {
 	// Instance is the vrrp_instance that the director is to own, with its sync group. If it is empty, the
 	// director is drained: it hands over its VIPs, and takes one only if no other director does.
 	Instance string `json:"instance,omitempty"`
-	// Priority replaces a lower configured priority for as long as the director owns the instance.
-	Priority int       `json:"priority,omitempty"`
-	By       string    `json:"by"`
-	Why      string    `json:"why,omitempty"`
-	Time     time.Time `json:"time"`
-	Until    time.Time `json:"until,omitzero"` // zero if it does not expire
+	// Priority replaces a lower configured priority for as long as the director owns the instance and
+	// passes its checks.
+	Priority int `json:"priority,omitempty"`
+	// WhileFailing is set if the director's checks already failed when the override was made. It is the
+	// priority until they pass, just above that of the other directors at that time. Check ignores it,
+	// because the store must accept the same writes in every release.
+	WhileFailing int       `json:"while_failing,omitempty"`
+	By           string    `json:"by"`
+	Why          string    `json:"why,omitempty"`
+	Time         time.Time `json:"time"`
+	Until        time.Time `json:"until,omitzero"` // zero if it does not expire
 	// Relieves names an unreachable master. The director that replaces it creates such an override itself.
 	Relieves string `json:"relieves,omitempty"`
 	// Local marks a drain that is saved on its director, and not in the cluster store.

@@ -16,10 +16,13 @@ type Input struct {
 	Director Director
 	Lease    Lease
 	Tracks   []vrrp.Tracked
-	Boost    uint8 // the priority of a recent fast takeover; 0 if there was none
+	// GroupTracks are the Tracks of its whole sync group. They matter only with an override.
+	GroupTracks []vrrp.Tracked
+	Boost       uint8 // the priority of a recent fast takeover; 0 if there was none
 
 	Overrides []event.VIPOrder // all that have not expired, oldest first
 	Applied   *event.VIPOrder  // the Decision.Override that is in force
+	Passed    bool             // the checks have passed at some time since Applied was put in force
 	// Commit says that the caller is about to put Decision.Override in force.
 	Commit bool
 
@@ -71,15 +74,16 @@ type Lease struct {
 
 // Decision is the policy's answer.
 type Decision struct {
-	Constrain vrrp.Constrain
-	Priority  vrrp.Evaluation
-	HoldUntil time.Duration   // the end of the permission to hold the VIP
-	Override  *event.VIPOrder // the one that applies, or nil
+	Constrain  vrrp.Constrain
+	Priority   vrrp.Evaluation
+	HoldUntil  time.Duration   // the end of the permission to hold the VIP
+	Override   *event.VIPOrder // the one that applies, or nil
+	CheckFails bool            // on this instance or in its sync group, see vrrp.Tracked.CheckFails
 
 	PingMaster  bool // peers.MasterSilent would count, so the master is to be pinged
 	CheckMaster bool // peers.MasterUnreachable would count, so its reachability is to be checked
 	// Force asks the caller to add an override that replaces the master. That override needs the highest
-	// Outbid of the sync group as its priority.
+	// Outbid of the sync group as its priority. With CheckFails, it also needs WhileFailing.
 	Force  bool
 	Outbid int
 }

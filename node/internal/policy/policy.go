@@ -40,7 +40,9 @@ func Decide(in *Input) Decision {
 		// Never lower: the next failover must outrank the priority that this director returns to.
 		base = max(base, uint8(d.Override.Priority))
 	}
-	d.Priority = in.priority(base, d.Override)
+	d.CheckFails = slices.ContainsFunc(in.Tracks, vrrp.Tracked.CheckFails) ||
+		slices.ContainsFunc(in.GroupTracks, vrrp.Tracked.CheckFails)
+	d.Priority = in.priority(base, d.Override, d.CheckFails)
 	d.Outbid = int(in.Router.MasterPriority) + 1 + int(base) - int(in.Router.Priority)
 
 	fast := in.Router.State == vrrp.Backup && in.Router.HasMaster && in.Settings.DeadInterval > 0 &&
@@ -52,7 +54,9 @@ func Decide(in *Input) Decision {
 	_, unreachable := in.Finding.(peers.MasterUnreachable)
 	d.Force = unreachable && d.CheckMaster
 
-	if o := d.Override; in.Commit && o != nil && o != in.Applied && !drained {
+	// Without its raise, a claim would only interrupt the master.
+	outranked := d.CheckFails && in.Router.State == vrrp.Backup && d.Priority.Priority <= in.Router.MasterPriority
+	if o := d.Override; in.Commit && o != nil && o != in.Applied && !drained && !outranked {
 		d.Constrain.Directive = claim(o)
 	} else {
 		d.Constrain.Directive = in.directive(d.PingMaster, drained)
@@ -117,15 +121,17 @@ func (in *Input) override() *event.VIPOrder {
 	return found
 }
 
-// priority adds the tracking weights to base. A drain replaces the result, and the boost of a fast
-// takeover is a lower bound.
-func (in *Input) priority(base uint8, o *event.VIPOrder) vrrp.Evaluation {
+// priority adds the tracking weights to base. A drain replaces the result, a failed check suspends the
+// raise of any other override, and the boost of a fast takeover is a lower bound.
+func (in *Input) priority(base uint8, o *event.VIPOrder, checkFails bool) vrrp.Evaluation {
 	p := vrrp.Evaluate(base, in.Tracks)
 	why := ""
 	switch ended := in.Applied; {
 	case o != nil && o.Drains():
 		p.Priority, p.Lowered, p.Detail = 1, "", o.String()
 		return p
+	case o != nil && checkFails:
+		p.Priority, why = in.whileFailing(o), o.String()+", but a check fails"
 	case o != nil:
 		why = o.String()
 	case ended != nil && ended.Kind() == event.OverrideForced:
@@ -138,6 +144,17 @@ func (in *Input) priority(base uint8, o *event.VIPOrder) vrrp.Evaluation {
 	}
 	p.Priority = max(p.Priority, in.Boost)
 	return p
+}
+
+// whileFailing returns the priority that the file gives a director with a failed check, so that the
+// override cannot keep the VIP from a healthy one. The exception is an override that was made in spite of
+// the failure, because there was no healthy director.
+func (in *Input) whileFailing(o *event.VIPOrder) uint8 {
+	own := vrrp.Evaluate(in.Settings.Priority, in.Tracks).Priority
+	if in.Passed && o == in.Applied {
+		return own
+	}
+	return uint8(min(max(int(own), o.WhileFailing), vrrp.PriorityOwner-1))
 }
 
 // claim begins a failover or a forced takeover. It ignores nopreempt, but still waits for a lease.

@@ -61,7 +61,21 @@ func weight(in *Input) {
 	in.Tracks = []vrrp.Tracked{{Tracker: t, Weight: -30}}
 }
 
+// check adds a line for a tracker with a verdict.
+func check(kind vrrp.TrackKind, good bool, weight int, reverse bool) fact {
+	return func(in *Input) {
+		t := vrrp.NewTracker(vrrp.TrackerConfig{Kind: kind, Name: "app"})
+		t.Result(0, good, "")
+		in.Tracks = append(in.Tracks, vrrp.Tracked{Tracker: t, Weight: weight, Reverse: reverse})
+	}
+}
+
+func fails(weight int) fact { return check(vrrp.TrackScript, false, weight, false) }
+func inGroup(in *Input)     { in.GroupTracks, in.Tracks = in.Tracks, nil }
+func passed(in *Input)      { in.Passed = true }
+
 var (
+	lastResort  = event.VIPOrder{Node: "d1", Instance: "A", Priority: 200, WhileFailing: 91, By: "alice"}
 	drain       = event.VIPOrder{Node: "d1", By: "alice"}
 	failover    = event.VIPOrder{Node: "d1", Instance: "A", Priority: 200, By: "alice"}
 	failoverB   = event.VIPOrder{Node: "d1", Instance: "B", Priority: 210, By: "bob"}
@@ -144,6 +158,24 @@ func TestPrecedence(t *testing.T) {
 		{"weights", []fact{weight}, "priority 70"},
 		{"a failover never lowers the priority", []fact{given(failoverLow), commit}, "claim: order"},
 		{"weights apply to a failover", []fact{weight, given(failover)}, "priority 170"},
+		{"a failed script over a failover", []fact{fails(-30), given(failover)}, "priority 70"},
+		{"a failed process over a failover", []fact{check(vrrp.TrackProcess, false, -1, false), given(failover)}, "priority 99"},
+		{"a failed service over a failover", []fact{check(vrrp.TrackService, false, -9, false), given(failover)}, "priority 91"},
+		{"a lost bonus over a failover", []fact{fails(2), given(failover)}, ""},
+		{"a bonus applies to a failover", []fact{check(vrrp.TrackScript, true, 2, false), given(failover)}, "priority 202"},
+		{"a reversed line is a preference", []fact{check(vrrp.TrackScript, true, 30, true), given(failover)}, "priority 170"},
+		{"and so is its failure", []fact{check(vrrp.TrackScript, false, 30, true), given(failover)}, "priority 200"},
+		{"a failed check in the sync group over a failover", []fact{grouped, fails(-30), inGroup, given(failover)}, ""},
+		{"a failed check over a forced takeover", []fact{master, fails(-1), given(forced)}, "priority 99"},
+		{"no claim without the raise", []fact{fails(-30), given(failover), commit}, "priority 70"},
+		{"a failover among failed directors", []fact{fails(-60), masterAt(90), given(lastResort), commit},
+			"priority 91; claim: order"},
+		{"it never lowers the priority", []fact{master, fails(-2), given(lastResort)}, "priority 98"},
+		{"its target recovers", []fact{master, given(lastResort), applied(lastResort)}, "priority 200"},
+		{"and fails again", []fact{master, fails(-60), given(lastResort), applied(lastResort), passed}, "priority 40"},
+		{"a recovery under an earlier override", []fact{fails(-60), given(lastResort), applied(forced), passed}, "priority 91"},
+		{"a lease holder with a failed check yields", []fact{master, leased, granted, fails(-30), given(failover),
+			func(in *Input) { in.Router.Priority = 70 }, requested(80)}, "until 14s; priority 70; yield to 80"},
 		{"boost over weights", []fact{master, weight, boosted}, "priority 151"},
 		{"drain over boost", []fact{master, boosted, given(drain)}, drained},
 

@@ -302,8 +302,8 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 		if mv.Lowered != "" {
 			line = fmt.Sprintf("warning: %s has a failing tracker on %s: %s", console.Name(mv.Instance), mv.To,
 				console.Clean(mv.Lowered))
-			if m.req.Instance != "" { // the failover's priority makes up for the tracker's weight
-				line += ". A manual failover overrides the tracker, so the VIP will stay on that director"
+			if m.req.Instance != "" {
+				line += ". The failover overrides this, but a failed script, process or service still yields to a healthy director"
 			}
 			lines = append(lines, line)
 		}

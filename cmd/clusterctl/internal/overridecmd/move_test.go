@@ -42,7 +42,7 @@ func TestMoveWarnsOfFailingTracker(t *testing.T) {
 	const warning = "warning: VI_1 has a failing tracker on d2: app exit 1 (-20)"
 	for instance, want := range map[string]string{
 		"":     warning, // a drain
-		"VI_1": warning + ". A manual failover overrides the tracker, so the VIP will stay on that director",
+		"VI_1": warning + ". The failover overrides this, but a failed script, process or service still yields to a healthy director",
 	} {
 		m := moveFlags{req: api.MoveRequest{Instance: instance}}
 		if got := m.lines(moves, "moves"); len(got) != 2 || got[1] != want {

@@ -1,0 +1,118 @@
+package directors
+
+import (
+	"slices"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/node"
+	"quorate/vrrp"
+)
+
+// failedCheck names a script, process or service whose failure costs an instance or its sync group
+// something on this director, or returns "". It is vrrp.Tracked.CheckFails as the status shows it.
+func (x One) failedCheck(in node.InstanceStatus) string {
+	for _, t := range x.Trackers {
+		if t.Health != vrrp.HealthBad.String() || t.Kind == vrrp.TrackFile.String() || t.Kind == vrrp.TrackBFD.String() {
+			continue
+		}
+		if slices.ContainsFunc(x.Instances,
+			func(i node.InstanceStatus) bool { return together(i, in) && slices.Contains(i.Failing, t.Name) }) {
+			return t.Name
+		}
+	}
+	return ""
+}
+
+// healthy returns the director with the highest priority that passes its checks and holds or could take
+// the instance, or "".
+func (d All) healthy(owner claim, withOwner bool) (name string) {
+	best := 0
+	for _, x := range d.List {
+		i := d.instance(x.Name, owner.in.Name)
+		able := withOwner && x.Name == owner.node || d.unfit(x.Name, i, owner.in) == ""
+		if able && x.failedCheck(*i) == "" && i.Priority > best {
+			name, best = x.Name, i.Priority
+		}
+	}
+	return name
+}
+
+// preferHealthy returns the next in line among the healthy directors, or next if there is none.
+func (d All) preferHealthy(next, owner claim) string {
+	if name := d.healthy(owner, false); name != "" {
+		return name
+	}
+	return next.node
+}
+
+// whileFailing returns VIPOrder.WhileFailing for a failover to a director. If a check fails there, the
+// failover must neither pass over a healthy director nor keep the VIP from one that recovers.
+func (d All) whileFailing(to One, owner claim) (priority int, err error) {
+	name, check := owner.in.Name, to.failedCheck(owner.in)
+	if check == "" {
+		return 0, nil
+	}
+	fix := "fix the cause on " + to.Name + " (clusterctl events " + shellescape.Quote(check) + ")"
+	if other := d.healthy(owner, true); other != "" {
+		if spare := d.healthy(owner, false); spare != "" {
+			fix += ", or use --to " + shellescape.Quote(spare)
+		}
+		return 0, refuse(fix, "%s cannot take %s: its check %s fails, and %s is healthy", to.Name, name, check, other)
+	}
+	if d.instance(owner.node, name) == nil {
+		return 0, refuse(fix, "%s cannot take %s: its check %s fails, and the owner %s may be healthy",
+			to.Name, name, check, owner.node)
+	}
+	group := slices.DeleteFunc(slices.Clone(to.Instances), func(i node.InstanceStatus) bool { return !together(i, owner.in) })
+	for _, in := range group {
+		for _, x := range d.List {
+			if i := d.instance(x.Name, in.Name); i != nil && x.Name != to.Name {
+				priority = max(priority, i.Priority+1)
+			}
+		}
+	}
+	if priority >= vrrp.PriorityOwner {
+		return 0, refuse(fix, "%s cannot take %s: its check %s fails, and no priority is left above the other directors",
+			to.Name, name, check)
+	}
+	for _, x := range d.List {
+		if x.Name == to.Name || !d.blocks(priority, group, x.Name) {
+			continue
+		}
+		instead := "use clusterctl drain " + shellescape.Quote(owner.node)
+		if slices.ContainsFunc(d.Orders, d.about(name)) {
+			instead = "first run clusterctl failover --undo " + shellescape.Quote(name)
+		}
+		return 0, refuse(fix+", or "+instead, "%s cannot take %s: its check %s fails, and with the necessary "+
+			"priority of %d it would keep the VIP even after %s has recovered", to.Name, name, check, priority, x.Name)
+	}
+	return priority, nil
+}
+
+// blocks reports whether raising a group to that priority keeps it from a director that would win it by the
+// file's priorities after recovering.
+func (d All) blocks(raised int, group []node.InstanceStatus, name string) (blocked bool) {
+	for _, in := range group {
+		i := d.instance(name, in.Name)
+		if i == nil {
+			return false
+		}
+		best := i.Best
+		if i.Order != nil { // the new failover replaces it
+			best -= max(i.Order.Priority-i.Base, 0)
+		}
+		preempts := func(master int) bool {
+			return master < best && (master < i.PreemptBelow || i.PreemptBelow == 0 && i.Preempt)
+		}
+		outranked := slices.ContainsFunc(d.List, func(x One) bool {
+			o := d.instance(x.Name, in.Name)
+			return x.Name != name && o != nil && o.Order == nil && o.Priority >= best
+		})
+		if outranked || !preempts(in.Priority) {
+			return false
+		}
+		blocked = blocked || !preempts(raised)
+	}
+	return blocked
+}
