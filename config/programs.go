@@ -17,8 +17,8 @@ type Program struct {
 }
 
 // Programs returns every program that the file names to be run, in file order: those of scripts,
-// notifications, pipes and MISC_CHECKs. One that several lines name with the same user, files and
-// options comes once. Services are included also after LintTree.
+// notifications, pipes and MISC_CHECKs. One that several lines name with the same user and
+// arguments comes once. Services are included also after LintTree.
 func (cfg *Config) Programs() []Program {
 	var p programs
 	g := &cfg.Global
@@ -121,16 +121,11 @@ func (p *programs) addTold(c *Command, extra ...string) {
 }
 
 func (p *programs) take(c Program) {
-	key := c.Argv[0]
-	for _, words := range [][]string{c.Argv[1:], c.Extra} {
-		for _, w := range words {
-			if strings.Contains(w, "/") || strings.HasPrefix(w, "-") {
-				key += " " + w
-			}
+	key := strings.Join(c.Argv, "\x00") // a script policy may tell any two commands apart
+	for k, w := range c.Extra {
+		if k == 0 || strings.Contains(w, "/") || strings.HasPrefix(w, "-") {
+			key += "\x01" + w
 		}
-	}
-	if len(c.Extra) > 0 {
-		key += " " + c.Extra[0]
 	}
 	if p.first(key, c.User, c.Group) {
 		p.list = append(p.list, c)

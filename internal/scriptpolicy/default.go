@@ -5,11 +5,12 @@ const Default = `# What pushed configurations may do on this host, and who may u
 # Only root writes this file. Changes apply to this host within a second. Without this file there are no
 # limits, so anyone who can push effectively has root on every director.
 
-# Programs that may be run. A line takes one of three forms:
+# Programs that may be run. A line takes one of four forms:
 #   run /DIRECTORY/        any program in the directory, with any arguments
 #   run /PROGRAM           this program, with any arguments
 #   run /PROGRAM ARGS...   this program, with matching arguments only
-# In ARGS, * matches one word without spaces or quotes, and a final * matches all remaining words.
+#   run exactly /PROGRAM ARGS...   this command only: "double quotes" group words, and * is no wildcard
+# Otherwise * matches one word without spaces or quotes, and a final * matches all remaining words.
 # It never matches an option (a word that starts with - or +). A + as the first argument allows
 # options such as +short and +time=1. Files that test examines must be readable (see "read" below).
 run /etc/keepalived/

@@ -19,8 +19,9 @@ import (
 // rules is a parsed policy file.
 type rules struct {
 	run    [][]string // paths are resolved, directories end with a slash
-	users  []string   // UIDs; unknown users are left out
-	groups []string   // GIDs that any user may have
+	exact  []command
+	users  []string // UIDs; unknown users are left out
+	groups []string // GIDs that any user may have
 	write  []string
 	read   []string // empty: everything may be read
 	socket []string // group and role
@@ -28,7 +29,7 @@ type rules struct {
 	connect []string
 	faults  map[string]node.Condition // see Faults
 
-	lookups []func() // fill in run, users, groups, write and read
+	lookups []func() // fill in run, exact, users, groups, write and read
 	resolve sync.Once
 }
 
@@ -47,14 +48,16 @@ func parseFile(path string) (*rules, error) {
 	n := 0
 	for line := range strings.Lines(textfile.Text(b)) {
 		n++
-		line, _, _ = strings.Cut(line, "#")
-		words := strings.Fields(line)
-		if len(words) == 0 {
-			continue
+		text, _, _ := strings.Cut(line, "#")
+		words, remedy := strings.Fields(text), ""
+		if start := exactLine.FindString(line); start != "" {
+			remedy = r.addExact(line[len(start):])
+		} else if len(words) > 0 {
+			remedy = r.add(words)
 		}
-		if remedy := r.add(words); remedy != "" && len(r.faults) < maxFaults {
+		if remedy != "" && len(r.faults) < maxFaults {
 			at := fmt.Sprintf("%s line %d", path, n)
-			text := strings.Join(words, " ")
+			text = Masked(words)
 			r.faults[at] = node.Condition{Text: fmt.Sprintf("%s is invalid and allows nothing: %q",
 				at, text[:min(len(text), 200)]),
 				Todo: "as root, " + remedy}

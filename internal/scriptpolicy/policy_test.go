@@ -186,7 +186,7 @@ func TestPolicyJudgesWhatIsAppended(t *testing.T) {
 		{"/usr/bin/killall -0 haproxy", "VI_1", ""},
 		{"/usr/bin/killall -0 haproxy", "-9", "none"},
 		{"/usr/bin/dig @192.0.2.1", "-f/etc/shadow", "none"},
-		{"/opt/tell --vip", "VI_1", "run /opt/tell --vip *"},
+		{"/opt/tell --vip", "VI_1", "run exactly /opt/tell --vip ..."},
 		{"/opt/tell --vip", "-x", "none"},
 	} {
 		got, err := New(file).Admit(strings.Fields(c.line), []string{"INSTANCE", c.name, "MASTER",

@@ -56,21 +56,19 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 	}
 	argv[0] = resolved(path)
 	program := argv[0]
-	if !r.allows(argv) {
+	if !r.allows(argv, len(extra)) {
 		// "bash /etc/keepalived/check.sh" is allowed if the script is.
-		reads := interpreters.MatchString(argv[0])
-		switch {
-		case !reads:
-			line := r.suggest(argv, len(argv)-len(extra))
-			return nil, &Forbidden{"run " + Masked(argv), line, p.path}
-		case len(argv) < 2 || !filepath.IsAbs(argv[1]):
-			return nil, &Forbidden{"run " + Masked(argv), "", p.path}
+		if !interpreters.MatchString(argv[0]) || len(argv)-len(extra) < 2 || !filepath.IsAbs(argv[1]) {
+			return nil, &Forbidden{"run " + Masked(argv), suggest(argv, len(extra)), p.path}
 		}
 		argv[1] = resolved(argv[1])
 		program = argv[1]
-		if st, err := os.Stat(program); !r.allows(argv[1:]) || err == nil && st.Mode()&0o111 == 0 {
-			return nil, &Forbidden{"run " + program, "run " + program + " # and run chmod +x " +
-				shellescape.Quote(program), p.path}
+		if st, err := os.Stat(program); !r.allows(argv[1:], len(extra)) || err == nil && st.Mode()&0o111 == 0 {
+			line := suggest(argv[1:], len(extra))
+			if line != "" {
+				line += " # and run chmod +x " + shellescape.Quote(strings.ReplaceAll(program, "\n", "?"))
+			}
+			return nil, &Forbidden{"run " + program, line, p.path}
 		}
 		if !writtenFor(argv[0], program) {
 			return nil, fmt.Errorf("the script policy forbids running %s with %s, because the script's #! "+
@@ -104,30 +102,9 @@ var (
 	harmless    = regexp.MustCompile(`^[\w.:/@%+,-]+$`)
 )
 
-// suggest returns the line that would allow a command whose first n words come from the
-// configuration, or "" if no line can. If the policy already restricts the program's arguments, the
-// line allows only these arguments.
-func (r *rules) suggest(argv []string, n int) string {
-	if !slices.ContainsFunc(r.run, func(rule []string) bool { return rule[0] == argv[0] }) {
-		return "run " + argv[0]
-	}
-	rule := slices.Clone(argv[:n])
-	if slices.ContainsFunc(rule, func(w string) bool {
-		return strings.ContainsAny(w, " \t\n#*") || w == ""
-	}) {
-		return ""
-	}
-	if n < len(argv) {
-		rule = append(rule, "*")
-	}
-	if Masked(rule) != strings.Join(rule, " ") || !fits(rule[1:], argv[1:]) {
-		return ""
-	}
-	return "run " + strings.Join(rule, " ")
-}
-
-func (r *rules) allows(argv []string) bool {
-	return slices.ContainsFunc(r.run, func(rule []string) bool {
+// allows reports whether a line matches argv, whose last words were appended by the daemon.
+func (r *rules) allows(argv []string, appended int) bool {
+	return slices.ContainsFunc(r.exact, func(c command) bool { return c.matches(argv, appended) }) || slices.ContainsFunc(r.run, func(rule []string) bool {
 		if strings.HasSuffix(rule[0], "/") {
 			return strings.HasPrefix(argv[0], rule[0])
 		}
@@ -201,4 +178,37 @@ func (r *rules) allowsGroup(cred *syscall.Credential) (name string, ok bool) {
 		name = g.Name
 	}
 	return name, false
+}
+
+// Reveals reports whether a pusher may learn something about the content of a file that the admitted
+// command argv names. That is so if the policy lets the file run as a program, or spells out the command.
+func (p *Policy) Reveals(argv []string, file string) bool {
+	r, err := p.read()
+	if r == nil || err != nil {
+		return err == nil
+	}
+	file = resolved(file)
+	link, err := os.Lstat(file)
+	if err != nil {
+		return false
+	}
+	if sys, ok := link.Sys().(*syscall.Stat_t); link.Mode()&fs.ModeSymlink != 0 && (!ok || sys.Uid != 0) {
+		return false // it may lead anywhere
+	}
+	spelled, runs := false, false
+	note := func(rule []string) {
+		spelled = spelled || len(rule) > 1 && slices.Equal(rule, argv)
+		runs = runs || covers(rule[:1], file)
+	}
+	for _, rule := range r.run {
+		note(rule)
+		if len(rule) > 2 && rule[len(rule)-1] == "*" {
+			note(rule[:len(rule)-1])
+		}
+	}
+	for _, c := range r.exact {
+		note(c.argv)
+	}
+	st, err := os.Stat(file)
+	return spelled || runs && err == nil && st.Mode()&0o111 != 0
 }

@@ -57,13 +57,27 @@ func Lacking(e Errands, p *scriptpolicy.Policy, node string) config.Diagnostics 
 	e.Programs = slices.DeleteFunc(slices.Clone(e.Programs), func(c config.Program) bool { return at[c.Pos] })
 	e.KeyFiles = slices.DeleteFunc(slices.Clone(e.KeyFiles),
 		func(f config.Value[string]) bool { return at[f.Pos] })
-	found := slices.Concat(programs(e, node), stops(e, p), forbidden, firewall(e, node), keys(e, node))
+	found := slices.Concat(programs(e, node), stops(e, p), firstRefusals(forbidden), firewall(e, node), keys(e, node))
 	if e.SSL != nil && e.SSLUsed && !at[e.SSL.Certificate.Pos] && !at[e.SSL.Key.Pos] {
 		files := *e.SSL
 		files.CA = config.Value[string]{} // the policy may forbid it, and it causes no finding
 		found = append(found, probe.JudgeSSL(&files)...)
 	}
 	return found
+}
+
+// maxRefusals limits the listed refusals, because every real server may have a command of its own.
+const maxRefusals = 50
+
+// firstRefusals replaces the refusals beyond maxRefusals with a summary.
+func firstRefusals(all config.Diagnostics) config.Diagnostics {
+	if len(all) <= maxRefusals {
+		return all
+	}
+	rest := all[maxRefusals]
+	rest.Message = fmt.Sprintf("the script policy refuses %d more commands or files", len(all)-maxRefusals)
+	rest.Hint = "to allow many similar commands with one line, write * for the argument that varies"
+	return append(all[:maxRefusals:maxRefusals], rest)
 }
 
 // CodeForeignTable: nftables names a table with rules of somebody else.

@@ -57,7 +57,13 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 	said := map[string]bool{}
 	// the first that would run, the first of all, the first that names no user
 	var found, first, ownerless *config.Program
+	seen := map[string]bool{} // thousands of checks may differ only in an address
 	for _, c := range e.Programs {
+		key := strings.Join(append(handedOn(c.Argv), c.Argv[0], c.User, c.Group), "\x00")
+		if seen[key] {
+			continue
+		}
+		seen[key] = true
 		add := func(code, hint, format string, args ...any) {
 			if text := fmt.Sprintf(format, args...); !said[text] { // one program may run several files
 				said[text] = true

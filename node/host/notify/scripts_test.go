@@ -301,7 +301,7 @@ func TestPolicyIsKeptByTheWorker(t *testing.T) {
 		t.Errorf("started: %v %s", err, log)
 	}
 	if _, err := s.Start(config.Command{Argv: []string{"/usr/bin/id"}}, nil); err == nil ||
-		!strings.HasSuffix(err.Error(), node.PolicyLacks+"run /usr/bin/id") {
+		!strings.HasSuffix(err.Error(), node.PolicyLacks+"run exactly /usr/bin/id") {
 		t.Errorf("the line that would allow it: %v", err)
 	}
 	f := &Fifos{Policy: s.Spawn.Policy, Trouble: func(_ string, err error) {
