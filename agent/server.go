@@ -182,6 +182,7 @@ func newServer(cfg Config) (*Server, error) {
 	s.overrides.Generation, s.overrides.Reconfigured = s.follower.Status, s.notifier.Reload
 	s.configs = &configs.Service{Self: self, Store: store, Auth: s.auth, Workers: s.workers, Peers: s.peers,
 		Follower: s.follower, Overrides: s.overrides, Interfaces: cfg.Interfaces}
+	s.inspect.Scripts = s.configs.DifferingScripts
 	if cfg.Interfaces == nil {
 		s.configs.Interfaces = s.workers.Networks
 	}

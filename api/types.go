@@ -151,6 +151,9 @@ type CheckResult struct {
 	Diagnostics []config.Diagnostic `json:"diagnostics"`
 	// Addresses are its own on the interfaces of the instances.
 	Addresses map[string][]netip.Addr `json:"addresses,omitempty"`
+	// Scripts has the SHA-256 of the script files that its policy allows, by path and then by an ID of the
+	// command that runs the file. Earlier releases send none.
+	Scripts map[string]map[string]string `json:"scripts,omitempty"`
 }
 
 // PushRequest is the body of POST /api/v1/push.

@@ -279,7 +279,7 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	slices.SortFunc(p.opinions, func(a, b opinion) int { return strings.Compare(a.name, b.name) })
 	p.pastFull(len(agreed) > 0)
 	strangers, missing := checkPeers(p.configs, p.hosts, silent)
-	found := slices.Concat(mergeDiagnostics(p.warns, p.opinions), strangers, p.fewJudges())
+	found := slices.Concat(mergeDiagnostics(p.warns, p.opinions), strangers, p.compareScripts(), p.fewJudges())
 	found.Sort()
 	for _, o := range p.opinions {
 		e := api.PushEvent{Step: "ask", Node: o.name, OK: o.err == nil}

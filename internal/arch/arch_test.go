@@ -159,7 +159,7 @@ var layer = map[string][]string{
 	"agent/metrics": {"api/health", "node/directors", "api", "cluster", "ipvs", "node", "vrrp"},
 	"agent/journal": {"agent/identity", "node", "node/host/clock", "internal/pulse"},
 	"agent/push": {"internal/problem", "node/announce", "agent/fleet", "agent/identity", "agent/rules", "api", "api/health", "cluster",
-		"cluster/rollout", "config", "node", "node/directors", "internal/pulse"},
+		"cluster/rollout", "config", "node", "node/directors", "node/host/judge", "internal/pulse"},
 	"agent/rules": {"agent/identity", "api", "cluster", "cluster/etcdstore", "cluster/flows",
 		"cluster/holder",
 		"node"},

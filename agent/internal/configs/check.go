@@ -50,8 +50,10 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 		diags = append(diags, config.Diagnostic{Severity: config.Warning, Code: codeNoInterfaces,
 			Message: "cannot list this host's interfaces: " + err.Error()})
 	}
+	var scripts map[string]map[string]string
 	if cfg != nil {
 		found := s.checkHost(cfg, ifs)
+		scripts = s.Workers.Digests(cfg)
 		if len(found) > 0 { // parse again without the cache, for exact line numbers
 			cfg, diags = config.Parse(req.Main, config.Files(req.Files), config.Options{ConfigID: name})
 			found = s.checkHost(cfg, ifs)
@@ -109,7 +111,7 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 	}
 	res := &api.CheckResult{Node: name, Diagnostics: diags}
 	if cfg != nil {
-		res.Addresses = push.OwnAddresses(cfg, ifs)
+		res.Addresses, res.Scripts = push.OwnAddresses(cfg, ifs), scripts
 	}
 	return res
 }

@@ -33,6 +33,12 @@ func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
 	status := make(chan *health.Status, 1)
 	go func() { status <- s.Fleet.Status(ctx) }()
 	witness := s.Fleet.Own().Store.Self.Witness && !s.Workers.Has(workers.Checker)
+	scripts := make(chan []doctor.Finding, 1)
+	if !witness && s.Fleet.Own().Standalone == "" {
+		go func() { scripts <- s.Scripts(ctx) }()
+	} else {
+		close(scripts)
+	}
 	if !witness && !s.Workers.Has(workers.Checker) && s.Fleet.Own().Standalone == "" { // clusterctl examines a standalone host
 		cfg, _ := s.Self.RunningConfig() // without one, there is no bgp block to report
 		r.AddNoChecker(cfg)
@@ -60,6 +66,7 @@ func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
 		r.AddSessions(own.BGP.Sessions)
 		own.Conditions = slices.DeleteFunc(slices.Clone(own.Conditions), own.SessionDown)
 	}
+	r.Findings = append(r.Findings, <-scripts...)
 	api.AddConditions(&r, own.Conditions)
 	(<-status).AddFindings(&r)
 	return r, nil

@@ -18,6 +18,7 @@ import (
 	"quorate/api"
 	"quorate/ipvs"
 	"quorate/node"
+	"quorate/node/doctor"
 	"quorate/node/host/supervisor"
 )
 
@@ -27,6 +28,8 @@ type Service struct {
 	Workers *workers.Set
 	Fleet   *fleet.Members
 	Flows   func() api.Flows
+	// Scripts finds the scripts that differ from those of other directors.
+	Scripts func(context.Context) []doctor.Finding
 }
 
 const (

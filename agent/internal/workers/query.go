@@ -90,3 +90,15 @@ func (s *Set) Lacking(cfg *config.Config) (found config.Diagnostics) {
 	}
 	return found
 }
+
+// Digests returns judge.Digests for cfg, or nil if no worker can tell.
+func (s *Set) Digests(cfg *config.Config) (sums map[string]map[string]string) {
+	errands := judge.Errands{Global: cfg.Global, Programs: cfg.Programs(), Digests: true}
+	if !s.confined || len(errands.Programs) == 0 {
+		return judge.Digests(errands, s.self.Gens.Policy)
+	}
+	if q, err := judge.Question(errands); err != nil || s.askRoot(context.Background(), q, &sums) != nil {
+		return nil // Lacking reports that
+	}
+	return sums
+}

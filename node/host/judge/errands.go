@@ -28,12 +28,14 @@ type Errands struct {
 	KeyFiles   []config.Value[string] // of auth_hmac
 	SSLUsed    bool                   // by an SSL_GET
 	Tracked    []*config.Script
+	// Digests asks for the answer of Digests instead of that of Lacking.
+	Digests bool `json:",omitempty"`
 }
 
 // ErrandsOf gathers those of a configuration.
 func ErrandsOf(cfg *config.Config) Errands {
 	return Errands{cfg.Global, cfg.Programs(), cfg.TrackFiles, cfg.SSL, cfg.KeyFiles(), cfg.UsedSSL() != nil,
-		cfg.TrackedScripts()}
+		cfg.TrackedScripts(), false}
 }
 
 // Check refuses what no configuration has.

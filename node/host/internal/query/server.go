@@ -146,6 +146,9 @@ func (s *Server) aboutHost(q control.Question) (any, error) {
 	if err := e.Check(); err != nil {
 		return nil, err
 	}
+	if e.Digests {
+		return judge.Digests(e, s.policy), nil
+	}
 	return judge.Lacking(e, s.policy, judge.AnyDirector), nil
 }
 
