@@ -2,7 +2,9 @@ package netnstests
 
 import (
 	"regexp"
+	"strings"
 	"testing"
+	"time"
 
 	"quorate/internal/lab"
 )
@@ -41,4 +43,32 @@ func TestScriptsAreCompared(t *testing.T) {
 	if bad := w.tryCtl("d1", "doctor", "--all").mismatch([]string{"!differs"}); bad != "" {
 		t.Error(bad)
 	}
+}
+
+// A failover is refused while the target's script fails, and gives way when it fails later, although the
+// weight is too small to undo the raise.
+func TestFailoverYieldsToFailedScript(t *testing.T) {
+	t.Parallel()
+	hosts := []string{"d1", "d2"}
+	w := newWorld(t, hosts...)
+	w.form(hosts...)
+	w.ready("d1", hosts...)
+	w.ctl("d1", "push", w.write("yield.conf", "global_defs {\n script_user root\n}\n"+
+		"vrrp_script chk {\n script \"/usr/bin/test ! -e /run/down\"\n timeout 30\n weight -1\n}\n"+
+		strings.Replace(pairConf, "{\n", "{\n track_script {\n chk\n }\n", 1)))
+	w.owned(30*time.Second, "d1", vip, hosts...)
+
+	const failover = "failover VI_1 --to d2 --yes"
+	w.sh("d2", "touch /run/down")
+	w.comesToPrint(30*time.Second, "d1", "status", "d2 has priority 99")
+	if r := w.tryCtl("d1", strings.Fields(failover)...); r.code == 0 ||
+		r.mismatch([]string{"its check chk fails, and d1 is healthy"}) != "" {
+		t.Fatalf("to a failed director: %v", r)
+	}
+	w.sh("d2", "rm /run/down")
+	w.comesToPrint(30*time.Second, "d1", "status", "HEALTHY")
+	w.prints("d1", failover, 0)
+	w.owned(30*time.Second, "d2", vip, hosts...)
+	w.sh("d2", "touch /run/down")
+	w.owned(30*time.Second, "d1", vip, hosts...)
 }
