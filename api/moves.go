@@ -60,6 +60,8 @@ type MoveAnswer struct {
 	SourceNAT []SourceNAT `json:"source_nat,omitempty"`
 	// Routes lists the active-active VIPs of a director that is drained or undrained.
 	Routes []directors.SharedVIP `json:"routes,omitempty"`
+	// Stays lists the instances that a drained director keeps, because it is the primary.
+	Stays []directors.Stay `json:"stays,omitempty"`
 }
 
 // Move sends an order about virtual addresses.

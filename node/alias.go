@@ -49,6 +49,7 @@ const (
 	PolicyBroken               = event.PolicyBroken
 	CaseChecker                = event.CaseChecker
 	CaseKilled                 = event.CaseKilled
+	CasePrimary                = event.CasePrimary
 	CaseReboot                 = event.CaseReboot
 	CaseFirewall               = event.CaseFirewall
 	CaseUnrenewed              = event.CaseUnrenewed

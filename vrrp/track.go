@@ -49,6 +49,8 @@ type TrackerConfig struct {
 	// UpDelay and DownDelay are how long a change must last before it counts (fork_delay and
 	// terminate_delay of a process, interface_up_down_delays). The first result counts at once.
 	UpDelay, DownDelay time.Duration
+	// Role says that the tracker tells the roles of hosts apart. Neither of its verdicts is a failure.
+	Role bool
 }
 
 // Tracker turns results into a verdict. It starts nothing and waits for nothing: whoever runs the
@@ -219,6 +221,7 @@ type Evaluation struct {
 	Best     uint8        // Priority if all was well that is watched
 	Lowered  string       // what is not, and what that takes: "load exit 1 (-30)"
 	Failing  []string     // the names of the trackers behind Faults and Lowered
+	Roles    []string     // the names of the Role trackers that vote for FAULT; their Faults come last
 	// Waiting: an unweighted tracker has no result yet, so the instance might have to start in
 	// FAULT. Give it Startup when this is over.
 	Waiting bool
@@ -236,15 +239,22 @@ func Evaluate(base uint8, lines []Tracked) Evaluation {
 	e := Evaluation{Priority: base, Best: base}
 	sum, best := int(base), int(base)
 	var why, lost []string
+	var roles []FaultCause
 	for _, l := range lines {
 		if l.health == HealthDisabled {
 			continue
 		}
 		add, fault := l.effect()
-		if fault {
+		most := max(add, l.most())
+		switch {
+		case l.cfg.Role && fault:
+			roles, e.Roles = append(roles, FaultCause{l.reason(), l.cause()}), append(e.Roles, l.cfg.Name)
+			fault = false
+		case l.cfg.Role:
+			most = add
+		case fault:
 			e.Faults = append(e.Faults, FaultCause{l.reason(), l.cause()})
 		}
-		most := max(add, l.most())
 		best += most
 		if most > add && l.health != HealthUnknown {
 			lost = append(lost, fmt.Sprintf("%s %s (%+d)", l.cfg.Name, l.detail, add-most))
@@ -263,7 +273,7 @@ func Evaluate(base uint8, lines []Tracked) Evaluation {
 		e.Best = uint8(min(max(best, 1), PriorityOwner-1))
 		e.Lowered = strings.Join(lost, ", ")
 	}
-	e.Detail = strings.Join(why, ", ")
+	e.Faults, e.Detail = append(e.Faults, roles...), strings.Join(why, ", ")
 	return e
 }
 

@@ -15,6 +15,9 @@ import (
 // checkCandidate reports a director that cannot be owner, or whose trackers lower its priority.
 func (s *Status) checkCandidate(l VIPLine, c claim, cs []claim) {
 	fault := c.in.State == "FAULT"
+	if c.standsBy() {
+		return // checkPrimaries decides whether that is a problem
+	}
 	if !c.live || !fault && c.in.Lowered == "" || fault && c.in.Reason == "sync-group" {
 		return // another instance of the group has the fault, which is reported there
 	}
@@ -155,7 +158,8 @@ func (s *Status) markUnfit(reports []Report) {
 	for k := range s.Nodes {
 		n := &s.Nodes[k]
 		if n.State == "ready" && len(n.Instances) > 0 && !slices.ContainsFunc(n.Instances, func(in node.InstanceStatus) bool {
-			return of(n.Name, in.Name) == "" && (in.State != "FAULT" || in.Reason != "sync-group" || n.Masters+n.Backups > 0)
+			return of(n.Name, in.Name) == "" &&
+				(in.State != "FAULT" || in.Standby != "" || in.Reason != "sync-group" || n.Masters+n.Backups > 0)
 		}) {
 			n.State, n.Error = "impaired", "it cannot serve any VIP"
 		}

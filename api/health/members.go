@@ -39,10 +39,12 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	// Not st.Missing: a director of an older release reports only the conditions.
 	n.Missing, n.CertExpires, n.CertError = api.MissingOf(st.Conditions), st.CertExpires, st.CertError
 	for _, in := range st.Instances {
-		switch in.State {
-		case "MASTER":
+		switch {
+		case in.State == "MASTER":
 			n.Masters++
-		case "FAULT":
+		case in.Standby != "":
+			n.Standbys++
+		case in.State == "FAULT":
 			n.Faults++
 		default:
 			n.Backups++

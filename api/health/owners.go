@@ -124,6 +124,13 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		s.note(Degraded, problem.Unconfirmed, l.Instance, fmt.Sprintf("%s: %s cannot determine the owner (%s)", l.Instance, s.From,
 			s.ownFault(reports)), s.ownRemedy(reports))
 	case s.Standalone != "" && l.Unseen: // judgeCandidate reports the fault
+	case l.Unseen:
+		who := unseenPrimary(cs, reports)
+		s.note(Degraded, problem.Unconfirmed, l.Instance, fmt.Sprintf("%s: %s sent adverts a moment ago, but cannot be "+
+			"asked whether it still holds the VIP. The other directors stand by", l.Instance, who),
+			"check clusterd on "+who).Cause.Director = who
+	case !slices.ContainsFunc(cs, func(c claim) bool { return !c.standsBy() }):
+		s.onlyStandbys(l, cs, silent > 0)
 	default:
 		s.noOwner(l, cs, silent > 0)
 	}
@@ -134,6 +141,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 
 // noOwner reports an instance that no director owns. partial says that some directors do not answer.
 func (s *Status) noOwner(l VIPLine, cs []claim, partial bool) {
+	cs = slices.DeleteFunc(slices.Clone(cs), claim.standsBy) // no repair would make them the owner
 	unfit := slices.DeleteFunc(slices.Clone(cs), func(c claim) bool { return !c.live || c.in.State != "FAULT" })
 	text := l.Instance + ": NO OWNER"
 	switch {

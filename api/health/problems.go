@@ -133,7 +133,7 @@ func (s *Status) rankProblems() {
 func (s *Status) explains(cause, p Problem) bool {
 	return cause.Verdict != Healthy && cause.Verdict.rank() >= p.Verdict.rank() &&
 		(cause.Subject == s.Cluster || cause.Subject == p.Subject || p.Concerns(cause.Subject) ||
-			p.Cause.Director == cause.Subject || s.servedBy(p.Subject, cause.Subject))
+			p.Cause.Director == cause.Subject || s.servedBy(p.Subject, cause.Subject) || s.decidedBy(cause.Subject, p))
 }
 
 // servedBy reports whether an address and port belongs to an instance or service.

@@ -77,6 +77,7 @@ type NodeLine struct {
 	Masters     int                   `json:"masters"`
 	Backups     int                   `json:"backups"`
 	Faults      int                   `json:"faults"`
+	Standbys    int                   `json:"standbys,omitempty"` // see Candidate; not in Faults
 	Instances   []node.InstanceStatus `json:"instances,omitempty"`
 	Services    []node.ServiceStatus  `json:"services,omitempty"`
 	Workers     []api.WorkerStatus    `json:"workers,omitempty"`
@@ -131,6 +132,8 @@ type Candidate struct {
 	// Unfit is the problem that would keep a BACKUP from serving the VIP.
 	Unfit    Code `json:"unfit,omitempty"`
 	Priority int  `json:"priority"`
+	// Standby says that it is in FAULT only because of a primary script.
+	Standby bool `json:"standby,omitempty"`
 }
 
 // ServiceStatus is one virtual server in Status, as the director that owns its address sees it.
@@ -176,6 +179,7 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 	}
 	s.mergeUnreached(reports)
 	s.mergeConditions(reports) // before what follows from them
+	s.checkPrimaries(reports)
 	s.mergeVIPs(reports)
 	s.markUnfit(reports)
 	s.mergeNeighbors(reports)

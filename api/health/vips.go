@@ -59,7 +59,8 @@ func (s *Status) mergeVIPs(reports []Report) {
 		line := vipLine(name, claims[name], reports)
 		line.Peer = line.Peer || s.Standalone != "" && line.OfStranger()
 		line.Unseen = len(line.Owners) == 0 && silent > 0 && s.ownFault(reports) != "" ||
-			s.Standalone != "" && claims[name][0].mayHaveSuccessor()
+			s.Standalone != "" && claims[name][0].mayHaveSuccessor() ||
+			len(line.Owners) == 0 && unseenPrimary(claims[name], reports) != ""
 		if s.barredBy() != "" && len(line.Owners) == 0 { // the VIPs belong to the recovered cluster
 			line.Unseen = line.Heard == ""
 		} else {
@@ -152,7 +153,8 @@ func vipLine(name string, cs []claim, reports []Report) VIPLine {
 			if !c.live {
 				state = "SILENT"
 			}
-			l.Next = append(l.Next, Candidate{Node: c.node, State: state, Priority: c.in.Priority})
+			l.Next = append(l.Next, Candidate{Node: c.node, State: state, Priority: c.in.Priority,
+				Standby: c.standsBy()})
 			if c.live && c.in.State == "BACKUP" && c.in.Master.IsValid() {
 				l.Heard, l.Peer = c.in.Master.String(), c.in.Peer
 			}

@@ -148,6 +148,9 @@ func moves(o Order, a api.MoveAnswer) (out []string) {
 	if n := len(a.Moves) - shown; n > 0 {
 		out = append(out, fmt.Sprintf("and %d more", n))
 	}
+	for _, s := range a.Stays[:min(len(a.Stays), shown)] {
+		out = append(out, "warning: "+s.String())
+	}
 	for _, v := range a.Routes[:min(len(a.Routes), shown)] {
 		if o.Verb == "undrain" {
 			out = append(out, fmt.Sprintf("%v: %s announces its route again", v.VIP, o.Arg))

@@ -105,7 +105,9 @@ func newAddress(v health.VIPLine, all names) Address {
 	}
 	for _, c := range v.Next {
 		name := c.Node
-		if c.State != "BACKUP" || c.Unfit != "" {
+		if c.Standby {
+			name += " (standby)"
+		} else if c.State != "BACKUP" || c.Unfit != "" {
 			name += " (" + cmp.Or(string(c.Unfit), strings.ToLower(c.State)) + ")"
 		}
 		a.Next = append(a.Next, name)

@@ -83,6 +83,8 @@ func text(e node.Entry) string {
 		return because("became MASTER")
 	case e.From == "MASTER":
 		return because("left MASTER")
+	case e.To == "FAULT" && e.Facts.Case == node.CasePrimary:
+		return because("stands by")
 	case e.To == "FAULT":
 		return because("entered FAULT")
 	case e.From == "FAULT":

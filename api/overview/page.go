@@ -93,6 +93,7 @@ type Director struct {
 	More        int // addresses
 	Backup      int // of so many instances
 	Faults      int
+	Standbys    int // instances that wait for this host's role to change
 	Connections string
 	Generation  int64
 	Runs        string // what it runs instead of a generation, if anything
@@ -204,7 +205,8 @@ func (p *Page) summary(s *health.Status) string {
 func (p *Page) directors(in Input, all names) {
 	for _, n := range in.Status.Nodes {
 		d := Director{Name: all.name(n.Name), State: n.State, Error: n.Error, Here: n.Name == in.Status.From,
-			Backup: n.Backups, Faults: n.Faults, Generation: n.Generation, Role: n.Role, Witness: n.Witness,
+			Backup: n.Backups, Faults: n.Faults, Standbys: n.Standbys,
+			Generation: n.Generation, Role: n.Role, Witness: n.Witness,
 			Behind: n.State != "unreachable" && !n.Witness && n.Generation < in.Status.Generation,
 			Runs:   in.Status.Standalone}
 		if n.Local != nil && n.Local.Config != nil {

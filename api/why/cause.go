@@ -107,6 +107,10 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 		c = problem.Cause{Director: old, Peer: t.Node, Reasons: []problem.Reason{problem.Firewall, problem.Partition}}
 	case f.Override != "":
 		return p.override(e)
+	case f.Case == node.CasePrimary:
+		if is(problem.PrimaryChanged); !isState(e) {
+			c.Subject = e.Instance
+		}
 	case e.Event == node.EventConfigApplied && e.First:
 		is(problem.Started)
 	case e.Event == node.EventConfigApplied && f.Restores > 0:

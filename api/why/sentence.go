@@ -19,6 +19,9 @@ func Sentence(e node.Entry) string {
 		}
 		return text + ": " + e.Detail
 	}
+	if e.Facts.Case == node.CasePrimary {
+		return roleSentence(e)
+	}
 	switch e.Event {
 	case node.EventScriptDown:
 		return with("script " + e.Instance + " failed")

@@ -171,6 +171,9 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 	if unknown && s.Root != nil && s.Root.Event == node.EventConfigApplied && t.Time.Sub(s.Root.Time) > 2*noticeSpan {
 		s.Root = nil // too long ago for a first election
 	}
+	if s.Root == nil || left == nil && old == "" {
+		s.Root = cmp.Or(promotion(es, t), s.Root)
+	}
 	start, former := t, old // the takeover to explain, and the owner before it
 	if k, began := stillOwner(states, t.Node), lastTakeover(states, t.Node); t.From == "MASTER" && k >= 0 {
 		other, took := states[k].Node, states[max(began, k)]

@@ -29,6 +29,7 @@ const (
 	Started        Reason = "started"
 	Priority       Reason = "priority" // the director has the higher priority, and nothing more is known
 	FileChanged    Reason = "file-changed"
+	PrimaryChanged Reason = "primary-changed" // the result of a "primary" script changed
 	Push           Reason = "push"
 	Rollback       Reason = "rollback"
 	Upgrade        Reason = "upgrade"

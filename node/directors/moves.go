@@ -1,6 +1,7 @@
 package directors
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -83,7 +84,7 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 					"another director",
 				from.Name, in.Name)
 		}
-		if in.State != vrrp.Master.String() {
+		if in.State != vrrp.Master.String() || d.pinned(in, o.Node) {
 			continue
 		}
 		to, why := d.next(in, o.Node)
@@ -115,7 +116,7 @@ func (d All) own(in node.InstanceStatus, name string) int {
 	if about := d.about(in.Name); slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && about(o) }) {
 		return in.Base
 	}
-	return max(in.Best, in.Base)
+	return cmp.Or(in.Best, in.Base)
 }
 
 // keeps reports whether an owner is safe from preemption, because it is healthy and runs local changes.
@@ -154,7 +155,7 @@ func (d All) Undrain(name string) ([]node.VIPOrder, []Move, error) {
 // instance, its sync group or one of its addresses.
 func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, error) {
 	in, owner, err := d.owned(name)
-	if err != nil {
+	if err = cmp.Or(d.checkPinned(in, owner.node), err); err != nil {
 		return nil, nil, err
 	}
 	if owner.in.Base == vrrp.PriorityOwner {
@@ -391,6 +392,8 @@ func (d All) unfit(name string, in *node.InstanceStatus, owner node.InstanceStat
 	case slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() }),
 		drainedLocally(*in):
 		return isDrained
+	case in.Standby != "":
+		return "has the wrong role according to " + in.Standby + ", and the database decides the roles"
 	case in.State != vrrp.Backup.String():
 		return "is in state " + in.State + strings.TrimSuffix(" ("+in.Detail+")", " ()")
 	case owner.Source.IsValid() && in.Master != owner.Source:
@@ -449,8 +452,8 @@ func (d All) above(in node.InstanceStatus, name string) int {
 // returns says whether a director takes an instance once it is no longer drained.
 func (d All) returns(in node.InstanceStatus, name string) (m Move, ok bool) {
 	_, owner, err := d.owned(in.Name)
-	if err != nil || owner.node == name || !in.Preempt || max(in.Best, in.Base) <= owner.in.Priority ||
-		d.keeps(owner) {
+	if err != nil || owner.node == name || !in.Preempt || cmp.Or(in.Best, in.Base) <= owner.in.Priority ||
+		in.Standby != "" || d.keeps(owner) {
 		return m, false
 	}
 	return Move{Instance: in.Name, VIPs: in.VIPs, From: owner.node, To: name}, true

@@ -39,7 +39,7 @@ func (h Health) Pending() int {
 		n = max(n, 1)
 	}
 	for _, t := range h.Trackers {
-		if t.Kind == "script" && t.Health == vrrp.HealthUnknown.String() {
+		if t.Kind == "script" && (t.Health == vrrp.HealthUnknown.String() || t.Inherited) {
 			n++
 		}
 	}
@@ -100,6 +100,7 @@ func Worse(was, is []Health, n int64) (out, unowned []string) {
 // addresses that had an owner, and have none as long as an election lasts.
 func Regressions(was, is []Health, n int64) (out []Regression, unowned []string) {
 	out, unowned = worseVIPs(was, is)
+	out = append(out, worsePrimaries(was, is, n)...)
 	before := failingOnAll(was)
 	for _, t := range failingOnAll(is) {
 		if !slices.Contains(before, t) {
@@ -203,7 +204,7 @@ func (h Health) clashes(now Health, all []Health) (out []Regression) {
 func (h Health) worse(now Health, n int64) (out []Regression) {
 	for _, in := range now.Instances {
 		i := slices.IndexFunc(h.Instances, func(o node.InstanceStatus) bool { return o.Name == in.Name })
-		if in.State == "FAULT" && i >= 0 && h.Instances[i].State != "FAULT" {
+		if broken(in) && i >= 0 && !broken(h.Instances[i]) {
 			out = append(out, regression(problem.Fault, in.Name, "", "%s is in FAULT: %s", in.Name,
 				cmp.Or(in.Detail, in.Reason)))
 		}

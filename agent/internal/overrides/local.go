@@ -115,7 +115,7 @@ func (s *Service) moveLocal(ctx context.Context, req api.MoveRequest, o node.VIP
 	if no := (*directors.Refusal)(nil); errors.As(err, &no) {
 		return api.MoveAnswer{}, api.Errorf(api.CodeConflict, "%s", no.Why).WithHint("%s", no.Todo)
 	}
-	answer := api.MoveAnswer{Moves: moves, Until: o.Until, Routes: sharedVIPs(all, req)}
+	answer := api.MoveAnswer{Moves: moves, Until: o.Until, Routes: sharedVIPs(all, req), Stays: stays(all, req)}
 	if req.DryRun {
 		return answer, nil
 	}

@@ -94,7 +94,8 @@ func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveReques
 		if err := rules.Understood(st, 2, `the "drain" and "failover" commands`); err != nil {
 			return answer, err
 		}
-		answer = api.MoveAnswer{Moves: moves, Until: o.Until, Unreached: unreached(all, req), Routes: sharedVIPs(all, req)}
+		answer = api.MoveAnswer{Moves: moves, Until: o.Until, Unreached: unreached(all, req),
+			Routes: sharedVIPs(all, req), Stays: stays(all, req)}
 		if req.DryRun {
 			return answer, nil
 		}
@@ -135,6 +136,14 @@ func sharedVIPs(d directors.All, req api.MoveRequest) []directors.SharedVIP {
 		return nil
 	}
 	return d.Shared(req.Node)
+}
+
+// stays returns the instances that a drain leaves on the primary.
+func stays(d directors.All, req api.MoveRequest) []directors.Stay {
+	if req.Instance != "" || req.Undo {
+		return nil
+	}
+	return d.Stays(req.Node)
 }
 
 // unreached returns the warning for a drain of a director that does not answer, or "".
@@ -208,7 +217,7 @@ func (s *Service) Evacuate(ctx context.Context, st cluster.Store, name, by strin
 	owns := func() bool {
 		return slices.ContainsFunc(s.directors(ctx).List, func(d directors.One) bool {
 			return d.Name == name && (directors.Serves(d.BGP) > 0 || slices.ContainsFunc(d.Instances,
-				func(i node.InstanceStatus) bool { return i.State == "MASTER" }))
+				func(i node.InstanceStatus) bool { return i.State == "MASTER" && i.Follows == "" }))
 		})
 	}
 	if !owns() {

@@ -95,7 +95,7 @@ func (g *group) carryOut(e *Elector) {
 func (g *group) transition(e *Elector, t vrrp.GroupTransition) {
 	e.report(event.Entry{Instance: g.cfg.Name, Event: event.EventVRRPGroup, From: t.From.String(), To: t.To.String(),
 		Reason: t.Reason.String(),
-		Detail: t.Detail, Warn: t.To == vrrp.Fault})
+		Detail: t.Detail, Warn: t.To == vrrp.Fault && !g.standsBy()})
 	switch {
 	case t.To == vrrp.Init:
 	case t.From == vrrp.Init && slices.ContainsFunc(g.members, (*instance).resumes): // see instance.transition

@@ -32,6 +32,7 @@ type instance struct {
 	static  []string // of static addresses, routes and rules with the instance in their track_group
 	watched []string // ifaces, those tracked with a weight, and those of addresses with no_track
 	faults  []vrrp.FaultCause
+	roles   []string // the "primary" scripts behind the last of faults
 
 	formats admission.Formats
 	rx      traffic
@@ -196,7 +197,7 @@ func (i *instance) evaluate(e *Elector) {
 	if successor && len(faults) > 0 {
 		return // its virtual interface may not exist yet
 	}
-	if !slices.Equal(faults, i.faults) {
+	if i.roles = sum.Roles; !slices.Equal(faults, i.faults) {
 		i.faults = faults
 		i.step(e, vrrp.SetFaults{Faults: faults})
 	}

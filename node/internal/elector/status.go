@@ -77,14 +77,14 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		Base: i.cfg.Priority.V, Priority: int(i.m.Priority()), Source: i.source, Master: i.owner(),
 		Reason: i.last.reason, Detail: i.last.detail, Cause: i.last.cause, Trigger: i.last.trigger, Preempt: !i.cfg.NoPreempt.V,
 		Best: int(i.best), Lowered: i.lowered, Failing: slices.Clone(i.own.failing), Facts: i.own.facts,
-		Order:          i.own.override,
-		PreemptBelow:   i.cfg.PreemptBelow.V,
+		Order: i.own.override, Follows: i.follows(), PreemptBelow: i.cfg.PreemptBelow.V,
 		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(), Timing: e.generations.Running.Timing(i.cfg),
 		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
 		Transitions: slices.Clone(i.moves), SplitBrain: i.splitBrain.finished(e.now),
 	}
 	if i.m.State() == vrrp.Fault { // the fault that began it may have ended
+		s.Standby = i.standby()
 		if f := i.m.Faults(); len(f) > 0 {
 			s.Reason, s.Detail = f[0].Reason.String(), f[0].Detail
 		}
@@ -152,6 +152,11 @@ type InstanceStatus struct {
 	Best      int           `json:"best_priority,omitempty"` // if everything tracked were healthy
 	// what is not, and what that costs: "load exit 1 (-60)"
 	Lowered string `json:"lowered,omitempty"`
+	// Follows is the "primary" script that must pass here for the instance or its sync group to be MASTER.
+	Follows string `json:"follows,omitempty"`
+	// Standby is the "primary" script that alone keeps the instance in FAULT, which is then normal. Such scripts
+	// never count in Lowered and Failing.
+	Standby string `json:"standby,omitempty"`
 	// Failing names the trackers that cause FAULT or lower the priority, even during a drain.
 	Failing []string        `json:"failing,omitempty"`
 	Down    string          `json:"down,omitempty"`  // in FAULT, an interface of the instance that is down

@@ -44,6 +44,9 @@ type TrackerStatus struct {
 	FailsSince int64  `json:"fails_since,omitempty"`
 	Check      string `json:"check,omitempty"`   // of a script: the kind of its built-in check
 	Primary    bool   `json:"primary,omitempty"` // the script should pass on exactly one director
+	Detail     string `json:"detail,omitempty"`  // of a primary script: why it fails
+	// Inherited says that a push has changed a primary script, and that Health is still that of the old one.
+	Inherited bool `json:"inherited,omitempty"`
 }
 
 // Trackers lists everything that instances track except interfaces, in file order.
@@ -59,6 +62,10 @@ func (e *Elector) Trackers() []TrackerStatus {
 			if s.Primary = sc.Primary.V; sc.Check != nil {
 				s.Check = sc.Check.Kind
 			}
+			if s.Primary && t.Health() == vrrp.HealthBad {
+				s.Detail = t.Detail()
+			}
+			s.Inherited = s.Primary && !t.judged && t.Health() != vrrp.HealthUnknown
 		}
 		out = append(out, s)
 	}
@@ -118,7 +125,7 @@ func (e *Elector) configureTrackers(c *config.Config) {
 			t.same = s.Check.Question()
 		}
 		add(vrrp.TrackerConfig{Kind: vrrp.TrackScript, Name: s.Name, Rise: s.Rise.V, Fall: s.Fall.V,
-			InitFail: s.InitFail && !resumes}, t)
+			InitFail: s.InitFail && !resumes, Role: s.Primary.V}, t)
 		if good, known := e.recovered.Scripts[s.Name]; known && resumes && t.Tracker != nil {
 			t.Resume(good, map[bool]string{true: "passed", false: "failed"}[good]+" before the vrrp worker restarted")
 			t.judged = true
@@ -230,6 +237,9 @@ func (e *Elector) scriptResult(ev event.ScriptResult) {
 		t.stale = ""
 		switch decided := t.Health() == vrrp.HealthGood || t.Health() == vrrp.HealthBad; {
 		case t.script.Primary.V: // a host is the primary only while the script says so
+			if ev.ExitCode == 0 && t.Health() == vrrp.HealthGood { // this confirms the verdict of keepRole
+				t.judged, t.pushed = true, 0
+			}
 		case ev.Skipped && decided:
 			if t.stale = event.ScriptOutcome(ev); was == "" {
 				t.staleAt = e.now
@@ -276,6 +286,9 @@ func (t *tracker) changed(e *Elector) {
 		en.Event = event.EventKind(c.Kind.String() + ".down")
 	default:
 		en.Event = event.EventKind(c.Kind.String() + ".up")
+	}
+	if c.Role {
+		en.Warn, en.Facts = false, event.WithCase(event.CasePrimary)
 	}
 	e.report(en)
 	e.evaluate()

@@ -26,6 +26,10 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	if t.Reason == vrrp.ReasonNoLease && e.leases.Mark == 0 {
 		i.own.facts.Case = event.CaseUnrenewed
 	}
+	standby := t.To == vrrp.Fault && i.standby() != ""
+	if standby {
+		i.own.facts.Case = event.CasePrimary
+	}
 	i.last.cause, i.last.trigger = t.Cause, e.causes.Trigger()
 	i.count(t.To.String())
 	e.moves++
@@ -56,7 +60,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 		kind = event.EventVRRPStop
 	}
 	e.report(event.Entry{Instance: i.cfg.Name, Event: kind, From: t.From.String(), To: t.To.String(),
-		Reason: i.last.reason, Detail: t.Detail, Gap: t.Gap, Facts: i.own.facts, Warn: t.To == vrrp.Fault})
+		Reason: i.last.reason, Detail: t.Detail, Gap: t.Gap, Facts: i.own.facts, Warn: t.To == vrrp.Fault && !standby})
 	if i.resumes() && i.start.owned != nil {
 		i.last.at, i.last.reason, i.last.detail = i.start.owned.Since, i.start.owned.Reason, i.start.owned.Detail
 	}

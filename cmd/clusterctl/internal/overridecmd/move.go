@@ -64,7 +64,11 @@ VIP only if no other director is available. In VRRP terms, it sends priority 0
 when it releases a VIP, and then uses priority 1.
 
 For an active-active VIP, the director makes its BGP route less preferred, and
-withdraws it once traffic has moved away. The command waits for the withdrawal.`,
+withdraws it once traffic has moved away. The command waits for the withdrawal.
+
+A VIP that follows a "primary" script stays on the primary, because the database
+decides. The command then moves the other VIPs and exits with status 1, or with
+status 0 if you add --force.`,
 		Example: "  clusterctl drain d1 -m 'kernel update'\n  clusterctl undrain d1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node = strings.Join(args, "")
@@ -117,7 +121,10 @@ instance and sync group. The new owner gets a priority above all others.
 
 This administrative override lasts until you run "failover --undo", the --for
 time expires, or the new owner loses the VIP. The configured priorities then
-apply again.`,
+apply again.
+
+A VIP that follows a "primary" script cannot be moved this way. Switch the
+database over instead.`,
 		Example: `  # Move a VIP to d2
   clusterctl failover 192.0.2.80 --to d2
   # Let the configured priorities decide again
@@ -169,6 +176,9 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	}
 	if len(plan.Moves) > 0 && !m.yes && !m.req.Undo { // confirming an override also confirms its undo
 		effects := append(m.lines(plan.Moves, "moves"), sourcenat.List(plan.SourceNAT).Lines()...)
+		for _, s := range plan.Stays {
+			effects = append(effects, console.Clean(s.String()))
+		}
 		for _, l := range plan.Late {
 			effects = append(effects, "clients may have to reconnect: "+console.Clean(l))
 		}
@@ -209,7 +219,7 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	}
 	took := time.Since(began)
 	awaitOverrides(ctx, cl, before.Orders)
-	return c.Print(moveResult{answer, took.Seconds()}, func(w io.Writer) {
+	err = c.Print(moveResult{answer, took.Seconds()}, func(w io.Writer) {
 		verb := "moved"
 		if late != "" {
 			verb = "is due to move"
@@ -227,7 +237,17 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		sourcenat.List(answer.SourceNAT).Show(w)
 		m.showOutcome(w, answer, late, took)
 		console.Say(w, "%s\n", console.Clean(summary(until)))
+		for _, s := range answer.Stays {
+			console.Say(w, "! %s\n", console.Clean(s.String()))
+		}
+		if len(answer.Stays) > 0 {
+			console.Say(w, "before you stop %s, %s\n", console.Clean(m.req.Node), directors.SwitchOver)
+		}
 	})
+	if err == nil && len(answer.Stays) > 0 && !m.req.Force {
+		return console.ExitCode(1) // a script must not take the host for idle
+	}
+	return err
 }
 
 // showOutcome says whether the VIPs moved. late describes one that has not moved back yet.

@@ -227,6 +227,8 @@ func (v view) vips(w io.Writer, s *health.Status) {
 		for _, c := range x.Next {
 			if drained[c.Node] && c.State == "BACKUP" {
 				next = append(next, c.Node+" drained")
+			} else if c.Standby {
+				next = append(next, c.Node+" standby")
 			} else if c.State == "BACKUP" && c.Unfit == "" {
 				next = append(next, fmt.Sprintf("%s (%d)", c.Node, c.Priority))
 			} else {
@@ -320,7 +322,7 @@ func (v view) nodes(w io.Writer, s *health.Status) {
 	if mixedVersions(s.Nodes) {
 		version = func(is string) string { return "\t" + cmp.Or(is, "-") }
 	}
-	role := "RAFT"
+	role, standby := "RAFT", ""
 	if s.Etcd != "" {
 		role = "ROLE"
 	}
@@ -344,12 +346,15 @@ func (v view) nodes(w io.Writer, s *health.Status) {
 		if n.Local != nil && n.Local.Config != nil {
 			gen = "local"
 		}
-		console.Say(tw, "%s\t%s\tM:%d B:%d F:%d\t%s\t%s\t%s%s\n", n.Name, n.State, n.Masters, n.Backups,
-			n.Faults, gen, n.Role, n.Address, version(n.Version))
+		counts := fmt.Sprintf("M:%d B:%d F:%d", n.Masters, n.Backups, n.Faults)
+		if n.Standbys > 0 {
+			counts, standby = fmt.Sprintf("%s S:%d", counts, n.Standbys), ", S = standby"
+		}
+		console.Say(tw, "%s\t%s\t%s\t%s\t%s\t%s%s\n", n.Name, n.State, counts, gen, n.Role, n.Address, version(n.Version))
 	}
 	_ = tw.Flush()
 	if v.omits < omitNotes {
-		console.Say(w, "(VRRP column: number of instances in M = MASTER, B = BACKUP, F = FAULT)\n")
+		console.Say(w, "(VRRP column: number of instances in M = MASTER, B = BACKUP, F = FAULT%s)\n", standby)
 	}
 }
 

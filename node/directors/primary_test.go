@@ -1,0 +1,76 @@
+package directors
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"quorate/node"
+)
+
+// roles makes one director of each letter. P passes, r fails, n has failed since generation 2, and - lacks the script.
+func roles(letters string) (all []Health) {
+	for k, c := range letters {
+		h := Health{Director: fmt.Sprint("d", k+1), Instances: []node.InstanceStatus{{Name: "DB", State: "BACKUP"}}}
+		t := node.TrackerStatus{Kind: "script", Name: "leader", Primary: true, Health: "good"}
+		if c == 'r' || c == 'n' {
+			t.Health, h.Instances[0].State, h.Instances[0].Standby = "bad", "FAULT", "leader"
+		}
+		if c == 'n' {
+			t.FailsSince = 2
+		}
+		if c != '-' {
+			h.Trackers = append(h.Trackers, t)
+		}
+		all = append(all, h)
+	}
+	return all
+}
+
+func TestPrimaryRegressions(t *testing.T) {
+	for _, c := range []struct{ name, was, is, want string }{
+		{"the check is introduced", "--", "Pn", ""},
+		{"it passes nowhere", "--", "nn", "primary.none"},
+		{"it passes everywhere", "--", "PP", "primary.several"},
+		{"a changed check passes nowhere", "Pr", "nn", "primary.none"},
+		{"a replica is the canary", "--", "-n", ""},
+		{"the primary has gone silent", "rP", "n", ""},
+		{"a switchover has begun", "Pr", "rr", ""},
+		{"a switchover has ended", "Pr", "rP", ""},
+		{"there was none before", "rr", "nn", ""},
+		{"there were two before", "PP", "PP", ""},
+	} {
+		list, _ := Regressions(roles(c.was), roles(c.is), 2)
+		var got []string
+		for _, r := range list {
+			got = append(got, string(r.Key.Code))
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: %v, want %q", c.name, list, c.want)
+		}
+	}
+}
+
+func TestMovesOfPrimary(t *testing.T) {
+	d := All{List: []One{
+		{Name: "d1", Instances: []node.InstanceStatus{{Name: "DB", State: "MASTER", Follows: "leader", Priority: 100},
+			{Name: "WEB", State: "MASTER"}}},
+		{Name: "d2", Instances: []node.InstanceStatus{{Name: "DB", State: "FAULT", Follows: "leader", Standby: "leader",
+			Preempt: true, Base: 150}, {Name: "WEB", State: "BACKUP"}}},
+	}, Orders: []node.VIPOrder{{Node: "d2"}}}
+	if _, moves, err := d.Undrain("d2"); err != nil || len(moves) > 0 {
+		t.Errorf("undrain of a replica: %v, %v", moves, err)
+	}
+	d.Orders = nil
+	if _, moves, err := d.Drain(node.VIPOrder{Node: "d1"}, false); err != nil || len(moves) != 1 ||
+		moves[0].Instance != "WEB" || len(d.Stays("d1")) != 1 {
+		t.Errorf("drain of the primary: %v, %v; %v stay", moves, err, d.Stays("d1"))
+	}
+	if _, _, err := d.Failover("DB", node.VIPOrder{Node: "d2"}); err == nil || !strings.Contains(err.Error(), "decides") {
+		t.Errorf("failover: %v", err)
+	}
+	d.List[1].Instances[0].State, d.List[1].Instances[0].Standby = "BACKUP", ""
+	if _, _, err := d.Failover("DB", node.VIPOrder{Node: "d2"}); err != nil {
+		t.Errorf("failover between two primaries: %v", err)
+	}
+}
