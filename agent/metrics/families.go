@@ -47,6 +47,7 @@ var own = []family{
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
 		"total time in split brain; time during a network partition is added only after the partition ends"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
+	{"quorate_vrrp_standby", gauge, ofInstance, "whether the instance is in FAULT only because of a primary script"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
 	{"quorate_vrrp_base_priority", gauge, ofInstance, "configured priority"},
 	{"quorate_vrrp_last_transition_timestamp_seconds", gauge, ofInstance, "time of the instance's last " +

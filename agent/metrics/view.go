@@ -134,6 +134,7 @@ func (s *samples) instances() {
 		for _, state := range []string{"init", "backup", "master", "fault"} {
 			s.flag("quorate_vrrp_state", strings.ToLower(in.State) == state, at(state)...)
 		}
+		s.flag("quorate_vrrp_standby", in.Standby != "", at()...)
 		s.add("quorate_vrrp_priority", float64(in.Priority), at()...)
 		s.add("quorate_vrrp_base_priority", float64(in.Base), at()...)
 		s.add("quorate_vrrp_last_transition_timestamp_seconds", unix(in.Since), at()...)
@@ -145,7 +146,8 @@ func (s *samples) instances() {
 		}
 		s.transitions(in)
 		owners := s.Owners[in.Name]
-		if owners == 0 && (in.State == "MASTER" || in.State == "BACKUP" && in.Master.IsValid()) {
+		if owners == 0 && (in.State == "MASTER" || in.State == "BACKUP" && in.Master.IsValid() ||
+			health.HeardOwner(&s.Node, in).IsValid()) {
 			owners = 1 // one that is no member, or does not reach this one but with its adverts
 		}
 		s.add("quorate_vrrp_owners", float64(owners), in.Name)

@@ -37,6 +37,22 @@ groups:
           summary: "{{ $labels.vrrp_instance }} has no owner"
           description: "No director answers for its VIPs."
           runbook: "clusterctl status shows why each director cannot take over."
+      - alert: QuorateNoPrimary
+        expr: max by (cluster) (quorate_problems{code="primary.none"}) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "no director is the primary"
+          description: "A primary script fails on every director, so the VIPs that follow it have no owner."
+          runbook: "clusterctl status shows the reason on each director."
+      - alert: QuorateSeveralPrimaries
+        expr: max by (cluster) (quorate_problems{code="primary.several"}) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "more than one director is the primary"
+          description: "A primary script passes on several directors, so their data may diverge."
+          runbook: "clusterctl status names the directors."
       - alert: QuorateFlapping
         expr: sum by (cluster, vrrp_instance) (increase(quorate_vrrp_became_master_total[10m])) > 3
         labels: {severity: warning}
@@ -45,7 +61,9 @@ groups:
           description: "Its owner changed {{ printf \"%.0f\" $value }} times in ten minutes."
           runbook: "clusterctl why '{{ $labels.vrrp_instance }}' names the cause of the last move."
       - alert: QuorateFault
-        expr: sum by (cluster, instance, vrrp_instance) (quorate_vrrp_state{state="fault"}) == 1
+        expr: |
+          sum by (cluster, instance, vrrp_instance) (quorate_vrrp_state{state="fault"}) == 1
+          unless on (cluster, instance, vrrp_instance) quorate_vrrp_standby == 1
         for: 1m
         labels: {severity: warning}
         annotations:
