@@ -40,15 +40,7 @@ echo "end $3" >>/run/order
 func newPGSite(t *testing.T) *pgSite {
 	t.Parallel()
 	testenv.Need(t, "pg_ctlcluster", "psql", "nft")
-	steps := []manual.Step{
-		{Host: "d1", Command: "clusterctl init --name d1 --address 192.168.2.210 --uses 2 && systemctl start clusterd"},
-		{Host: "d2", Command: "clusterctl join --name d2 --address 192.168.2.211 && systemctl start clusterd"},
-		{Host: "d3", Command: "clusterctl join --witness --name d3 --address 192.168.2.212 && systemctl start clusterd"},
-	}
-	s := &pgSite{desk: newDesk(t, "", steps)}
-	for _, step := range steps {
-		s.sh(step.Host, step.Command)
-	}
+	s := newPair(t)
 	for _, h := range []string{"d1", "d2"} {
 		s.sh(h, "./postgres.sh "+h+" && install -m 755 examples/postgres-*.sh /etc/keepalived/ && cd /etc/keepalived && "+
 			"mv postgres-role.sh role && install -m 755 "+s.write("role", slowRole)+" postgres-role.sh")
@@ -128,7 +120,7 @@ func (s *pgSite) failover(from, to string) {
 func (s *pgSite) cut(host string) {
 	s.Helper()
 	s.check(lab.CutPower(s.lab.Host(host)))
-	s.sh(host, "ip address flush dev eth0 to "+vip.String()+" && nft flush ruleset && "+
+	s.sh(host, "ip address flush dev eth0 to "+vip.String()+"/31 && nft flush ruleset && "+
 		"rm -rf /run/quorate /run/keepalived/* /run/postgresql/*")
 }
 
