@@ -143,6 +143,11 @@ func (c *Config) newScriptFeature() string {
 	return ""
 }
 
+// MarksPrimary reports whether there is a vrrp_script of that name with "primary".
+func (c *Config) MarksPrimary(script string) bool {
+	return slices.ContainsFunc(c.Scripts, func(s *Script) bool { return s.Name == script && s.Primary.V })
+}
+
 // Describe returns the script's command line, or the kind and target of its built-in check.
 func (s *Script) Describe() string {
 	switch k := s.Check; {

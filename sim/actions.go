@@ -111,7 +111,7 @@ func (d *daemon) runScript(p *process, a node.RunScript) {
 		if d.proc != p {
 			return // the process that wanted to know is gone
 		}
-		res := node.ScriptResult{Script: a.Script, ExitCode: d.scripts[a.Script].now(d.w.Now())}
+		res := node.ScriptResult{Script: a.Script, ExitCode: d.exitCode(a.Script)}
 		if res.ExitCode != 0 && a.Check != nil {
 			res.Detail = (&config.Script{Check: a.Check}).Describe() + ": failed"
 		} else if res.ExitCode != 0 {
@@ -119,6 +119,19 @@ func (d *daemon) runScript(p *process, a node.RunScript) {
 		}
 		d.feed(res)
 	})
+}
+
+// exitCode is what a script returns now. Until the scenario says otherwise, a "primary" script passes only on the
+// first director that has it, and any other script everywhere.
+func (d *daemon) exitCode(script string) int {
+	if state, set := d.scripts[script]; set {
+		return state.now(d.w.Now())
+	}
+	marks := func(o *daemon) bool { return o.conf != nil && o.conf.MarksPrimary(script) }
+	if marks(d) && d.w.hosts[slices.IndexFunc(d.w.hosts, func(h *Host) bool { return marks(h.d) })].d != d {
+		return 1
+	}
+	return 0
 }
 
 // scriptState is what a vrrp_script returns: exit, or with flap exit and 0 in turn, each for that

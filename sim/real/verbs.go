@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -73,8 +72,12 @@ func (s *session) Run(c scenario.Run) error {
 
 func (s *session) Recover() error {
 	for _, h := range s.hosts {
-		for _, file := range slices.Concat(slices.Collect(maps.Values(h.scripts)),
-			slices.Collect(maps.Values(h.files))) {
+		for name, file := range h.scripts {
+			if err := h.setResult(file, h.usualExit(name), 0); err != nil {
+				return err
+			}
+		}
+		for _, file := range h.files {
 			if err := h.setResult(file, 0, 0); err != nil {
 				return err
 			}
@@ -295,6 +298,16 @@ func (s *session) addVIPs(c *config.Config) {
 
 func (h *host) confPath() string { return filepath.Join(h.s.p.Dir, h.name+".conf") }
 
+// usualExit is what a script returns until the scenario says otherwise. A "primary" script passes only on the first
+// director that has it.
+func (h *host) usualExit(script string) int {
+	marks := func(o *host) bool { return o.conf != nil && o.conf.MarksPrimary(script) }
+	if marks(h) && h.s.hosts[slices.IndexFunc(h.s.hosts, marks)] != h {
+		return 1
+	}
+	return 0
+}
+
 // makeScript writes a program that ends with what a file says.
 func (h *host) makeScript(name string) (string, error) {
 	state := filepath.Join(h.s.p.Dir, h.name+"-"+name+".exit")
@@ -303,7 +316,7 @@ func (h *host) makeScript(name string) (string, error) {
 		return path, nil
 	}
 	h.scripts[name] = state
-	return path, errors.Join(h.Write(state, []byte("0\n"), 0o644),
+	return path, errors.Join(h.Write(state, fmt.Appendln(nil, h.usualExit(name)), 0o644),
 		h.Write(path, []byte("#!/bin/sh\nread code <"+state+"\nexit $code\n"), 0o755))
 }
 

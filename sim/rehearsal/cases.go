@@ -45,6 +45,8 @@ type phase struct {
 	worst, advert time.Duration
 	// fast: the fault silences the owner's host, and an instance has fast takeover, which needs a cluster.
 	fast bool
+	// promotes: the database makes another director the primary.
+	promotes bool
 }
 
 // kind says what must come of a phase.
@@ -215,6 +217,7 @@ func (o *operator) cases() (list []Case) {
 				strings.ReplaceAll(text, "IFACE", iface))
 			if name == "owner-crash" || name == "owner-link" || name == "partition" {
 				p.silence(f)
+				o.promote(&p, f)
 			}
 			phases = append(phases, p)
 		}
@@ -361,17 +364,16 @@ func (o *operator) trackers() (list []Case) {
 				"so its failure has no effect. Add %s to track_%s", name, name, what)})
 			continue
 		}
+		if script, is := strings.CutPrefix(t.name, "script-"); is &&
+			slices.ContainsFunc(o.nodes, func(m *member) bool { return m.conf.MarksPrimary(script) }) {
+			list = append(list, o.switchover(t.name, script))
+			continue
+		}
 		var phases []phase
 		for _, f := range o.flocks(func(m *member, i *config.Instance) bool { return tracks(m, i, t) },
 			false) {
 			p := o.phase(moves, f, t.did, t.text)
-			p.tracker = t.name
-			if k := slices.IndexFunc(f.owner.conf.Scripts,
-				func(s *config.Script) bool { return "script-"+s.Name == t.name }); k >= 0 {
-				s := f.owner.conf.Scripts[k]
-				p.bound += (time.Duration(s.Fall.V)*s.Interval.V + cmp.Or(s.Timeout.V,
-					s.Interval.V)).Round(time.Second)
-			}
+			p.tracker, p.bound = t.name, p.bound+f.owner.detects(t.name)
 			phases = append(phases, p)
 		}
 		if len(phases) == 0 {
@@ -383,6 +385,16 @@ func (o *operator) trackers() (list []Case) {
 		list = append(list, o.scenario(t.name, phases))
 	}
 	return list
+}
+
+// detects returns how long a director may take to notice that a tracker fails.
+func (m *member) detects(tracker string) time.Duration {
+	for _, s := range m.conf.Scripts {
+		if "script-"+s.Name == tracker {
+			return (time.Duration(s.Fall.V)*s.Interval.V + cmp.Or(s.Timeout.V, s.Interval.V)).Round(time.Second)
+		}
+	}
+	return 0
 }
 
 // scenario writes a case with its phases.

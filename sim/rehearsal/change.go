@@ -182,6 +182,9 @@ func step(was, is []File, nodes []string, owners map[string]string, held []strin
 	}
 	var b strings.Builder
 	b.WriteString(directive(o.world) + old.push() + directive(runs(settle)...))
+	if lines := old.currentPrimaries(owners); lines != nil {
+		b.WriteString(directive(lines...) + directive(runs(settle)...))
+	}
 	for _, name := range slices.Sorted(maps.Keys(owners)) {
 		b.WriteString(directive("failover "+name+" "+owners[name]+" try", "run 5s"))
 	}

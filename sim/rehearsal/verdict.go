@@ -270,6 +270,10 @@ func (c Case) went(p phase, f lot) (result, text string) {
 	owner := strings.Join(f.after, " and ")
 	others := slices.DeleteFunc(slices.Clone(f.after),
 		func(n string) bool { return slices.Contains(f.before, n) })
+	if script := c.o.ruledOut(p, f); script != "" && len(others) == 0 &&
+		(p.kind == moves && len(f.after) == 0 || p.kind == hangs || p.kind == apart) {
+		return "warn", "no other director may take over {VIP} until the database changes the roles (" + script + ")"
+	}
 	switch p.kind {
 	case begins:
 		i := c.o.nodes[0].instance(c.o.instanceOf(f.name))
