@@ -281,7 +281,7 @@ func Evaluate(base uint8, lines []Tracked) Evaluation {
 // A weighted file, interface or BFD session often expresses only a preference, and so does a reversed line.
 func (l Tracked) CheckFails() bool {
 	add, _ := l.effect()
-	return l.health == HealthBad && add < l.most() &&
+	return l.health == HealthBad && add < l.most() && !l.cfg.Role &&
 		(l.cfg.Kind == TrackScript || l.cfg.Kind == TrackProcess || l.cfg.Kind == TrackService)
 }
 
