@@ -2,6 +2,7 @@ package numbers
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/url"
 	"os"
@@ -13,16 +14,16 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-// Board is a directory in which one worker leaves a number for each of some names, for another one
-// to read. A file needs no reader and no writer that lives, so that the last word counts.
+// Board is a directory in which one worker leaves a number, or another JSON value, for each of some names,
+// for another one to read. A file needs no reader and no writer that lives, so that the last word counts.
 type Board struct {
 	Dir  string
-	last chan map[string]int // the last word, until it is written
+	last chan map[string]any // the last word, until it is written
 }
 
 // NewBoard is the directory of that name in the run directory.
 func NewBoard(runDir, name string) Board {
-	return Board{Dir: filepath.Join(runDir, name), last: make(chan map[string]int, 1)}
+	return Board{Dir: filepath.Join(runDir, name), last: make(chan map[string]any, 1)}
 }
 
 // File is the file of a name.
@@ -31,17 +32,26 @@ func (b Board) File(name string) string { return filepath.Join(b.Dir, url.PathEs
 // Put has numbers written, and those of all other names removed. Only one goroutine may call it; it
 // does not wait.
 func (b Board) Put(numbers map[string]int) {
+	values := make(map[string]any, len(numbers))
+	for name, n := range numbers {
+		values[name] = n
+	}
+	b.PutValues(values)
+}
+
+// PutValues is Put for values of any type. The caller must not change them afterwards.
+func (b Board) PutValues(values map[string]any) {
 	select {
 	case <-b.last:
 	default:
 	}
-	b.last <- numbers
+	b.last <- values
 }
 
 // Run writes until ctx ends.
 func (b Board) Run(ctx context.Context, trouble func(error)) {
 	var again <-chan time.Time
-	var numbers map[string]int
+	var numbers map[string]any
 	for {
 		select {
 		case <-ctx.Done():
@@ -57,7 +67,7 @@ func (b Board) Run(ctx context.Context, trouble func(error)) {
 	}
 }
 
-func (b Board) write(numbers map[string]int) error {
+func (b Board) write(numbers map[string]any) error {
 	var errs []error
 	names := map[string]bool{}
 	for name, n := range numbers {
@@ -86,4 +96,21 @@ func (b Board) Follow(ctx context.Context, names []string, tell func(name string
 			File: config.Value[string]{V: b.File(name), Set: true}})
 	}
 	Follow(ctx, files, nil, nil, func(n node.FileNumber) { tell(n.File, n.Number) }, trouble)
+}
+
+// Value reads the value of a name into v, and leaves v alone if there is none.
+func (b Board) Value(name string, v any) error {
+	data, err := os.ReadFile(b.File(name))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return json.Unmarshal(data, v)
+}
+
+// Watch calls look at once, after every change, and every second, until ctx ends.
+func (b Board) Watch(ctx context.Context, look func()) {
+	_ = os.MkdirAll(b.Dir, 0o700) // without it, the first value is noticed up to a second late
+	watch(ctx, []string{b.Dir}, func() {}, look)
 }

@@ -29,6 +29,43 @@ const lookAgain = time.Second
 // the files come to be written does not matter: in place, by rename, or after they were missing.
 func Follow(ctx context.Context, list, fresh []*config.TrackFile, policy *scriptpolicy.Policy,
 	tell func(node.FileNumber), trouble func(key string, err error)) {
+	var dirs []string
+	for _, t := range list {
+		dirs = append(dirs, filepath.Dir(t.File.V))
+	}
+	fresh = slices.Clone(fresh)
+	last := map[string]int{}
+	watch(ctx, dirs, func() {
+		fresh = slices.DeleteFunc(fresh, func(t *config.TrackFile) bool { // its directory may appear later
+			var err error
+			if _, missing := os.Lstat(t.File.V); len(last) == 0 || missing != nil { // overwrite only at the start
+				err = initFile(t, policy)
+			}
+			trouble("init_file of track_file "+t.Name, err)
+			return err == nil
+		})
+	}, func() {
+		for _, t := range list {
+			n, err := 0, policy.Reads(t.File.V)
+			if err == nil {
+				n, err = readNumber(t.File.V)
+			}
+			trouble("track_file "+t.Name, err)
+			was, known := last[t.Name]
+			if errors.Is(err, errNumber) && known {
+				continue // keepalived 2.2.7, measured: what cannot be a number changes nothing
+			}
+			if !known || n != was {
+				last[t.Name] = n
+				tell(node.FileNumber{File: t.Name, Number: n})
+			}
+		}
+	})
+}
+
+// watch calls prepare and look at once, whenever a file in one of the directories changes, and every lookAgain,
+// until ctx ends. The directories are watched between the two calls, so prepare may create them.
+func watch(ctx context.Context, list []string, prepare, look func()) {
 	hints := make(chan struct{}, 1)
 	dirs := map[string]bool{}
 	notes, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
@@ -45,44 +82,17 @@ func Follow(ctx context.Context, list, fresh []*config.TrackFile, policy *script
 			}
 		}()
 	}
-	watch := func() {
-		for _, t := range list {
-			dir := filepath.Dir(t.File.V)
+	tick := time.NewTicker(lookAgain)
+	defer tick.Stop()
+	for {
+		prepare()
+		for _, dir := range list {
 			if err == nil && !dirs[dir] {
 				_, werr := unix.InotifyAddWatch(notes, dir, unix.IN_CLOSE_WRITE|unix.IN_MOVE|unix.IN_DELETE)
 				dirs[dir] = werr == nil
 			}
 		}
-	}
-	fresh = slices.Clone(fresh)
-	last := map[string]int{}
-	tick := time.NewTicker(lookAgain)
-	defer tick.Stop()
-	for {
-		fresh = slices.DeleteFunc(fresh, func(t *config.TrackFile) bool { // its directory may appear later
-			var err error
-			if _, missing := os.Lstat(t.File.V); len(last) == 0 || missing != nil { // overwrite only at the start
-				err = initFile(t, policy)
-			}
-			trouble("init_file of track_file "+t.Name, err)
-			return err == nil
-		})
-		watch()
-		for _, t := range list {
-			n, err := 0, policy.Reads(t.File.V)
-			if err == nil {
-				n, err = readNumber(t.File.V)
-			}
-			trouble("track_file "+t.Name, err)
-			was, known := last[t.Name]
-			if errors.Is(err, errNumber) && known {
-				continue // keepalived 2.2.7, measured: what cannot be a number changes nothing
-			}
-			if !known || n != was {
-				last[t.Name] = n
-				tell(node.FileNumber{File: t.Name, Number: n})
-			}
-		}
+		look()
 		select {
 		case <-ctx.Done():
 			return
