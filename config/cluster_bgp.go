@@ -42,6 +42,9 @@ type BGP struct {
 
 	Announce     []Value[string]     // vrrp_instances whose owner announces their VIPs
 	ActiveActive []Value[netip.Addr] // VIPs that every director announces
+	TrackScripts []RouteTrack        // the scripts that must pass for an active-active route
+	// LastResort keeps a demoted active-active route while no other director has a better one; on.
+	LastResort Value[bool]
 
 	MED         Value[int]          // 2 to 9999; 100
 	Communities []Value[string]     // ASN:N, ASN:N:N, no-export or no-advertise
@@ -140,6 +143,10 @@ func (b *BGP) newFeature() string {
 		return "link-local addresses in the bgp block"
 	case b.ASPrepend.Set:
 		return "as_prepend"
+	case len(b.TrackScripts) > 0:
+		return "track_script in the bgp block"
+	case b.LastResort.Set:
+		return "last_resort"
 	}
 	return ""
 }
@@ -158,6 +165,8 @@ func bgpRules() []rule {
 			func(d *decoder) *[]Value[string] { return &b(d).Announce })},
 		{block: B, keyword: "active_active", args: anyWords, set: valueList("IP address", MaxBGPRoutes,
 			(*decoder).activeVIP, func(d *decoder) *[]Value[netip.Addr] { return &b(d).ActiveActive })},
+		{block: B, keyword: "track_script", each: routeTrack},
+		{block: B, keyword: "last_resort", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &b(d).LastResort })},
 		{block: B, keyword: "med", args: 1, set: integer(2, 9999, func(d *decoder) *Value[int] { return &b(d).MED })},
 		{block: B, keyword: "community", args: anyWords, set: valueList("community", MaxBGPCommunities,
 			(*decoder).community, func(d *decoder) *[]Value[string] { return &b(d).Communities })},
@@ -206,7 +215,7 @@ func openBGP(d *decoder, s *syntax.Stmt) bool {
 	if d.cfg.Cluster.BGP == nil {
 		b := &BGP{Pos: s.Pos}
 		b.MED.V, b.HoldTime.V, b.GracefulRestart.V, b.DrainWait.V = 100, 9*time.Second, 10*time.Second, 10*time.Second
-		b.ASPrepend.V = PrependDemoted
+		b.ASPrepend.V, b.LastResort.V = PrependDemoted, true
 		d.cfg.Cluster.BGP = b
 	}
 	return true

@@ -58,23 +58,26 @@ func (d *decoder) checkActiveActive(b *BGP) {
 	if d.outline {
 		return
 	}
-	d.checkActiveSync()
 	if d.active == nil {
 		d.active = newActiveServices(d.cfg)
 	}
 	for _, v := range d.facts.kept {
 		d.checkActiveService(v)
 	}
+	if slices.ContainsFunc(b.ActiveActive, func(a Value[netip.Addr]) bool { return d.active.served[a.V] }) {
+		d.checkActiveSync()
+	}
 	for _, a := range b.ActiveActive {
-		if d.active.served[a.V] {
+		if d.active.served[a.V] || d.rejected("track_script") || len(d.cfg.RouteScripts(a.V)) > 0 {
 			continue
 		}
 		hint := fmt.Sprintf("add: virtual_server %s PORT { ... }", a.V)
 		if d.uses.fwmark {
 			hint += "; it must use the VIP's address, not a fwmark"
 		}
+		hint += ". For a service on the director itself, add to the bgp block: track_script { NAME }"
 		d.Errorf(a.Pos, "no-virtual-server", "active_active", hint,
-			"active_active %s has no virtual_server, so it would never be announced", a.V)
+			"active_active %s has no virtual_server and no tracked script, so it would never be announced", a.V)
 	}
 }
 

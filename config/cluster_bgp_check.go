@@ -39,6 +39,7 @@ func (d *decoder) checkBGP() {
 			d.checkAnnounced(b, i)
 		}
 	}
+	d.checkRouteTracks(b)
 	d.checkActiveActive(b)
 }
 
@@ -84,6 +85,7 @@ func (d *decoder) unused(at Pos, keyword, when string) {
 func (d *decoder) checkBGPUnused(b *BGP) {
 	if len(b.ActiveActive) == 0 {
 		d.unused(b.DrainWait.Pos, "drain_wait", "without active_active")
+		d.unused(b.LastResort.Pos, "last_resort", "without active_active")
 	}
 	if b.ASPrepend.Set && len(b.Neighbors) > 0 &&
 		!slices.ContainsFunc(b.Neighbors, func(n *BGPNeighbor) bool { return n.RemoteAS.V != b.LocalAS.V }) {

@@ -46,7 +46,23 @@ func bgpCases() []bgpCase {
 	service := func(lines string) string { return bgpService("192.0.2.1 80", lines) + active }
 	table := func(lines string) string { return web + bgpBlock("active_active 192.0.2.1;"+lines) }
 	owner := func(lines string) string { return bgpInstance("192.0.2.9", track) + bgpBlock(bgpPeer+lines) }
+	script := func(lines string) string { return "vrrp_script s {;DNS_CHECK {;" + lines + ";};};" }
+	tracked := func(lines string) string { return bgpBlock(bgpActive + "track_script {;" + lines + ";}") }
 	return []bgpCase{
+		{file: script("") + tracked("s") + "cluster {;flows off;}"},
+		{file: script("") + with("last_resort off;active_active 192.0.2.2;track_script {;s 192.0.2.2;}")},
+		{tracked("other") + script(""), "other", `error: there is no vrrp_script "other"`},
+		{script("") + tracked("s weight 5"), "s weight", "error: track_script in the bgp block takes no weight"},
+		{script("") + tracked("s other"), "s other", `error: s is followed by "other"`},
+		{script("") + tracked("s;s 192.0.2.7"), "s 192", "error: 192.0.2.7 is not an active-active VIP"},
+		{"vrrp_script s {;weight 5;DNS_CHECK {;};};" + tracked("s"), "weight", "error: vrrp_script s has a weight"},
+		{script("") + tracked("s 192.0.2.1;};active_active 192.0.2.2;track_script {"), "active_active 192.0.2.2",
+			"error: active_active 192.0.2.2 has no virtual_server and no tracked script"},
+		{script("") + owner("announce V;track_script {;s;}"), "s", "error: track_script in the bgp block applies only"},
+		{script("connect_ip 192.0.2.1") + tracked("s"), "connect_ip", "warning: 192.0.2.1 is an active-active VIP"},
+		{owner("announce V;last_resort off"), "last_resort", "warning: last_resort has no effect"},
+		{with("@d1 last_resort off"), "@d1", "warning: last_resort differs"},
+
 		{file: with("community 1:2 4294967295:0:1 no-export;@d1 router_id 1.1.1.1;@d2 router_id 1.1.1.2")},
 		{file: active + bgpService("group g", mh) + group},
 		{file: with("") + bgpInstance("10.0.0.9", "") + bgpService("10.0.0.9 80", "lb_algo rr;lb_kind NAT")},
@@ -270,7 +286,7 @@ func TestBGPHintsStayInTheClusterBlock(t *testing.T) {
 }
 
 func TestBGPExamples(t *testing.T) {
-	for _, name := range []string{"bgp-ecmp.conf", "bgp-owner.conf"} {
+	for _, name := range []string{"bgp-ecmp.conf", "bgp-owner.conf", "anycast-dns.conf"} {
 		data, err := os.ReadFile("../examples/" + name)
 		if err != nil {
 			t.Fatal(err)

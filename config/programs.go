@@ -53,6 +53,9 @@ func (cfg *Config) ScriptTracks() (lines []Track) {
 	for _, g := range cfg.SyncGroups {
 		lines = append(lines, g.TrackScripts...)
 	}
+	for _, t := range cfg.Cluster.RouteTracks() {
+		lines = append(lines, Track{Name: t.Name, Pos: t.Pos})
+	}
 	return lines
 }
 

@@ -150,7 +150,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 		s.Warnf(w.Pos, "unknown-config-id", "@"+w.Text, hint, "no director is called %q", w.Text)
 	}
 	empty := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool {
-		return len(out[node].Instances)+len(out[node].VirtualServers) > 0
+		return len(out[node].Instances)+len(out[node].VirtualServers)+len(out[node].Cluster.ActiveVIPs()) > 0
 	})
 	if readable && len(empty) > 0 {
 		s.Add(Diagnostic{Severity: Error, Code: "renders-empty", Pos: At(main, 0, 0), Nodes: empty,

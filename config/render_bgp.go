@@ -110,6 +110,11 @@ func (c bgpComparison) attributes(a, b bgpDirector) {
 			"local_as is %d on %s but %d on %s: by default, routers neither balance across different AS numbers nor "+
 				"compare their MEDs", v.V, a.node, other.V, b.node)
 	}
+	if v, other := a.bgp.LastResort, b.bgp.LastResort; v.V != other.V && len(a.sharedVIPs(b)) > 0 {
+		c.report(bgpFinding{Warning, "nodes-differ", cmp.Or(v.Pos, other.Pos), "last_resort", hintOnce},
+			"last_resort differs between %s and %s: one of them keeps attracting traffic when both have failed",
+			a.node, b.node)
+	}
 	if v, other := a.bgp.ASPrepend, b.bgp.ASPrepend; v.V != other.V {
 		c.report(bgpFinding{Warning, "nodes-differ", cmp.Or(v.Pos, other.Pos), "as_prepend", hintOnce},
 			"as_prepend is %s on %s but %s on %s: routers may prefer the worse director", v.V, a.node, other.V, b.node)

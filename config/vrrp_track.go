@@ -336,6 +336,9 @@ func (d *decoder) checkTracks() {
 	for _, g := range d.cfg.SyncGroups {
 		g.TrackScripts = resolve("vrrp_sync_group "+g.Name, g.TrackScripts)
 	}
+	for _, t := range d.cfg.Cluster.RouteTracks() {
+		used[t.Name] = true
+	}
 	for _, s := range d.cfg.Scripts {
 		if !used[s.Name] && len(d.cfg.Instances) > 0 {
 			d.Infof(s.Pos, "unused-script", "vrrp_script",

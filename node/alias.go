@@ -41,6 +41,7 @@ type (
 	RunScript          = event.RunScript
 	WatchTrackers      = event.WatchTrackers
 	Reached            = event.Reached
+	ScriptVerdicts     = event.ScriptVerdicts
 	TellReached        = event.TellReached
 )
 
@@ -122,6 +123,8 @@ const (
 	EventPanicOver             = event.EventPanicOver
 	EventPathFinding           = event.EventPathFinding
 	EventRouteAnnounced        = event.EventRouteAnnounced
+	EventRouteCheckFailed      = event.EventRouteCheckFailed
+	EventRouteCheckStale       = event.EventRouteCheckStale
 	EventRouteDemoted          = event.EventRouteDemoted
 	EventRouteWithdrawn        = event.EventRouteWithdrawn
 	EventRouteWithheld         = event.EventRouteWithheld

@@ -8,6 +8,7 @@ import (
 
 	"quorate/config"
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/internal/sched"
 	"quorate/sim/wire"
@@ -73,6 +74,9 @@ func (d *daemon) act(p *process, a node.Action) {
 	case node.WatchTrackers:
 		p.trackers = a
 		p.pending = append(p.pending, d.trackerNews()...)
+	case node.ScriptVerdicts:
+		d.verdicts = a.List
+		d.feedRouting(announce.Verdicts(a))
 	case node.Notify:
 		d.w.check.Notified(d.view, a)
 		d.w.log.Record(Event{Host: d.Name, Kind: EventNotify, Entry: node.Entry{Instance: a.Name, To: a.State},

@@ -66,6 +66,18 @@ func (d *daemon) configureBGP() {
 		d.notSimulated("BGP neighbors after the first", "")
 	}
 	d.tellDrain()
+	if len(d.conf.Cluster.RouteTracks()) > 0 {
+		d.feedRouting(announce.Verdicts{List: d.verdicts})
+	}
+}
+
+// recoverVerdicts passes the script results to a new vrrp worker, unless the whole daemon has restarted.
+func (d *daemon) recoverVerdicts() {
+	if !d.inherits {
+		d.verdicts = nil
+	} else if len(d.verdicts) > 0 {
+		d.feed(node.ScriptVerdicts{List: d.verdicts})
+	}
 }
 
 func (d *daemon) tellDrain() {

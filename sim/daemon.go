@@ -59,14 +59,15 @@ type daemon struct {
 
 // runDir is what a daemon leaves in /run for its successor.
 type runDir struct {
-	held    []node.Held
-	signed  map[string]time.Duration
-	passing map[string]bool // node.Recovered.Scripts
-	alive   time.Duration   // when the process last ran
-	reached []node.Reached
-	kept    node.RememberServices
-	leased  holder.Holding
-	applied announce.Apply
+	held     []node.Held
+	signed   map[string]time.Duration
+	passing  map[string]bool // node.Recovered.Scripts
+	alive    time.Duration   // when the process last ran
+	reached  []node.Reached
+	verdicts []announce.Verdict
+	kept     node.RememberServices
+	leased   holder.Holding
+	applied  announce.Apply
 }
 
 // stateDir is what survives a reboot.
@@ -193,6 +194,7 @@ func (d *daemon) start() {
 		}
 		d.feed(found)
 	}
+	d.recoverVerdicts()
 	if d.probation > 0 {
 		d.feed(node.Probation{For: d.probation})
 	}

@@ -85,7 +85,8 @@ func (v daemonView) BGP() invariant.BGP {
 	d := v.d
 	return invariant.BGP{Offered: d.applied.Routes, DirectorUp: d.bgp.session.DirectorUp,
 		RouterUp: d.bgp.session.RouterUp, BFDDown: d.bgp.session.BFD == "down", CutOff: d.bgp.cutOff,
-		Stopping: d.proc != nil && d.proc.stopping}
+		Stopping: d.proc != nil && d.proc.stopping, Drained: d.drained,
+		Passes: func(script string) bool { return d.scripts[script].now(d.w.Now()) == 0 }}
 }
 
 type storeView struct{ m *storeMember }

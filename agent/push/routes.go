@@ -37,7 +37,8 @@ func compareBGP(was, is *config.Config) (c bgpChange, changed bool) {
 		}
 	}
 	return c, !reflect.DeepEqual(old, now) || was.Cluster.BGP.KernelTable.V != is.Cluster.BGP.KernelTable.V ||
-		!slices.Equal(was.Cluster.ActiveVIPs(), is.Cluster.ActiveVIPs())
+		!slices.Equal(was.Cluster.ActiveVIPs(), is.Cluster.ActiveVIPs()) ||
+		len(is.Cluster.RouteTracks()) > 0 // an edited script reaches the routes through two workers
 }
 
 // withoutStale returns now with the sessions marked as down that were established with the old settings.

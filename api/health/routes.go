@@ -12,6 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
+	"quorate/internal/problem"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/node/directors"
@@ -36,6 +37,11 @@ type DirectorRoute struct {
 	Packets float64 `json:"packets_per_second"`
 	// Share is this director's part of the VIP's Packets, from 0 to 1. It is absent without traffic.
 	Share *float64 `json:"share,omitempty"`
+	// Script is the tracked vrrp_script that fails or has no recent result. Detail says why it fails.
+	Script string `json:"script,omitempty"`
+	Detail string `json:"detail,omitempty"`
+	// NoLastResort says that the director withdraws the route even if no other replaces it.
+	NoLastResort bool `json:"no_last_resort,omitempty"`
 
 	pending bool // not Routed, but about to be, or kept by the routers during a graceful restart
 	lost    bool // the director has lost a BGP or BFD session, which is a problem of its own
@@ -70,7 +76,7 @@ func (d DirectorRoute) Reason() string {
 	if d.State == announce.Active && !d.Routed {
 		return "cannot send the route over any BGP session"
 	}
-	return d.State.Reason()
+	return announce.RouteStatus{State: d.State, Script: d.Script, Detail: d.Detail}.Reason()
 }
 
 // Routed reports whether a router has any route for the VIP.
@@ -132,6 +138,7 @@ func (s *Status) mergeRoutes(reports []Report) {
 			}
 			d := DirectorRoute{Node: r.Member.Name, State: x.State, Since: x.Since, Announced: x.Announced,
 				Routed: directors.Routed(bgp, x), MED: x.MED, pending: routePending(r.Status, x),
+				Script: x.Script, Detail: x.Detail, NoLastResort: x.NoLastResort,
 				lost: slices.ContainsFunc(bgp.Sessions, func(x announce.Session) bool { return !x.Up || x.BFD == "down" })}
 			if x.Announced {
 				d.Packets = min(max(r.Status.VIPPackets[x.VIP.String()], 0), math.MaxFloat32)
@@ -183,12 +190,16 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 	}
 	some := func(f func(DirectorRoute) bool) bool { return slices.ContainsFunc(l.Directors, f) }
 	switch {
+	case l.Routed() && !unknown &&
+		!some(func(d DirectorRoute) bool { return d.Routed && d.State != announce.CheckFailed }):
+		note(Critical, node.EventKind(problem.RouteUnserved), "NOT SERVED, but still announced as a last resort: "+
+			l.Reasons(), `repair the service. If another site can serve the VIP, add "last_resort off" to the bgp block`)
 	case l.Routed():
-		// A drain and a lost session have lines of their own.
+		// A drain, a lost session and a script have lines of their own.
 		impaired := l
 		impaired.Directors = slices.DeleteFunc(slices.Clone(l.Directors), func(d DirectorRoute) bool {
 			return d.Serves() || d.State == announce.Drained || d.State == announce.NoSession && d.lost ||
-				l.Instance != ""
+				d.State == announce.CheckFailed || d.State == announce.CheckStale || l.Instance != ""
 		})
 		if len(impaired.Directors) > 0 {
 			note(Degraded, node.EventRouteDemoted, "some directors have no active route: "+
@@ -202,6 +213,9 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 		if slices.ContainsFunc(s.VIPs, func(v VIPLine) bool { return v.Instance == l.Instance && len(v.Owners) > 0 }) {
 			note(Degraded, node.EventRouteWithheld, "the VIP's owner has not announced the route yet", todo)
 		}
+	case !unknown && !some(func(d DirectorRoute) bool { return d.State != announce.Drained || !d.NoLastResort }):
+		note(Degraded, node.EventRouteWithheld, "the route is withdrawn, so only other sites can serve the VIP: "+
+			l.Reasons(), todo)
 	case some(func(d DirectorRoute) bool { return d.pending }):
 		note(Degraded, node.EventRouteWithheld, "the route has not been sent to a router yet; during a "+
 			"graceful restart, routers keep the previous route", "this takes a few seconds")

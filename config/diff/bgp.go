@@ -3,6 +3,8 @@ package diff
 import (
 	"net/netip"
 	"reflect"
+	"slices"
+	"strings"
 
 	"quorate/config"
 )
@@ -22,11 +24,13 @@ func (d *differ) bgp(from, to *config.Config) {
 	default:
 		sessions := len(a.Neighbors) > 0 && len(b.Neighbors) > 0
 		d.fields("bgp", "bgp", reflect.ValueOf(*a), reflect.ValueOf(*b),
-			func(field string) string { return bgpEffect(field, sessions) }, "Neighbors", "Announce", "ActiveActive")
+			func(field string) string { return bgpEffect(field, sessions) }, "Neighbors", "Announce", "ActiveActive",
+			"TrackScripts")
 	}
 	match(a.Neighbors, b.Neighbors, func(n *config.BGPNeighbor) string { return "bgp neighbor " + n.Addr.String() },
 		d.neighbor)
 	match(routes(from), routes(to), func(r *config.BGPRoute) string { return "bgp route " + r.VIP.String() }, d.route)
+	d.routeScripts(from, to)
 	for k := range d.list {
 		if c := &d.list[k]; c.Kind == "bgp" || c.Kind == "neighbor" {
 			c.From, c.To = blankUnset(c.From), blankUnset(c.To)
@@ -49,7 +53,7 @@ func bgpEffect(field string, sessions bool) string {
 	switch {
 	case field == "KernelTable":
 		return "change the routing table number in your routing daemon's configuration too"
-	case !sessions, field == "DrainWait":
+	case !sessions, field == "DrainWait", field == "LastResort":
 		return ""
 	case field == "MED", field == "Communities", field == "NextHops", field == "ASPrepend":
 		return "routes are updated; sessions stay up"
@@ -105,5 +109,24 @@ func (d *differ) route(name string, from, to *config.BGPRoute) {
 			c.Effect = "the VIP may be unreachable until its new vrrp_instance elects an owner"
 		}
 		d.add(c)
+	}
+}
+
+// routeScripts compares the scripts of the VIPs that stay active-active.
+func (d *differ) routeScripts(from, to *config.Config) {
+	names := func(c *config.Config, vip netip.Addr) string {
+		var list []string
+		for _, s := range c.RouteScripts(vip) {
+			list = append(list, s.Name)
+		}
+		slices.Sort(list)
+		return strings.Join(list, " ")
+	}
+	before := from.Cluster.ActiveVIPs()
+	for _, vip := range to.Cluster.ActiveVIPs() {
+		if a, b := names(from, vip), names(to, vip); a != b && slices.Contains(before, vip) {
+			d.add(Change{Op: "change", Kind: "route", Object: "bgp route " + vip.String(), Field: "track_script",
+				From: a, To: b})
+		}
 	}
 }

@@ -89,7 +89,7 @@ groups:
           description: "Routers have no route for this VIP."
           runbook: "clusterctl why {{ $labels.vip }} explains each director's state."
       - alert: QuorateRouteImpaired
-        expr: count by (cluster, instance, vip) (quorate_bgp_route_state{state=~"starting|partial|degraded|no-servers|unprogrammed|stopped"})
+        expr: count by (cluster, instance, vip) (quorate_bgp_route_state{state=~"starting|partial|degraded|check-.*|no-servers|unprogrammed|stopped"})
         for: 2m
         labels: {severity: warning}
         annotations:

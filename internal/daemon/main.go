@@ -318,6 +318,12 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 			"outdated results",
 			"error", err)
 	}
+	if !upgraded {
+		if err := host.ForgetVerdicts(s.runDir); err != nil {
+			log.Warn("Cannot delete the script results of an earlier run; BGP may act on outdated results",
+				"error", err)
+		}
+	}
 	if s.file == "" {
 		add("cluster")
 		go func() {

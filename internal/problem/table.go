@@ -44,6 +44,8 @@ const (
 	Demoted          Code = "route.demoted"
 	Withheld         Code = "route.withheld"
 	NoRoute          Code = "route.withdrawn"
+	RouteCheck       Code = "route.check-failed"
+	RouteUnserved    Code = "route.unserved"
 )
 
 // Spec is how all views treat the problems of one code.
@@ -152,7 +154,10 @@ var table = []Spec{
 		[]Code{"vrrp.no-owner", "vrrp.fault", "path.probe"}},
 	{"primary.several", Critical, Clients, notifies | rollsBack, "a primary script passes on several directors",
 		[]Code{"vrrp.no-owner"}},
+	{"route.check-failed", Warning, Redundancy, notifies, "a director fails a script that a route depends on", nil},
+	{"route.check-stale", Warning, Redundancy, notifies, "a script that a route depends on has no recent result", nil},
 	{"route.demoted", Warning, Redundancy, notifies, "a director has no active route for a VIP", nil},
+	{"route.unserved", Critical, Clients, notifies, "every director that announces a VIP fails its script", nil},
 	{"route.withdrawn", Critical, Clients, notifies | rollsBack, "no director announces a VIP", nil},
 	{"route.withheld", Warning, Redundancy, notifies, "a route has not reached a router yet", nil},
 	{"script.disabled", Warning, Redundancy, notifies, "a tracked script cannot be started", nil},

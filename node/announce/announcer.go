@@ -23,6 +23,7 @@ type Announcer struct {
 	routes     []*route
 	owned      map[netip.Addr]bool // nil until known
 	health     map[netip.Addr]Health
+	verdicts   []Verdict
 	unroutable []netip.Addr
 	drained    bool
 	suspended  bool
@@ -43,6 +44,7 @@ type route struct {
 	RouteStatus
 	admitted bool // it has finished Starting
 	local    bool // the host should accept its packets
+	scripts  []*config.Script
 	reach    reach
 	packets  uint64
 	bid      uint32                   // the MED with which a new owner outbids its predecessors; 0: none
@@ -53,6 +55,7 @@ type route struct {
 	succeeded bool // it became the owner after a long time as a backup, so there was a predecessor
 
 	addedAt   time.Duration
+	judgedAt  time.Duration // the last time that no script lacked a verdict
 	bidAt     time.Duration
 	rivalAt   time.Duration // the last time that routers may have had another owner's route
 	refilled  time.Duration // until then, real servers may still be returning after NoServers
@@ -77,6 +80,8 @@ func (a *Announcer) Step(now time.Duration, ev Event) {
 		}
 	case Serving:
 		a.health = ev.VIPs
+	case Verdicts:
+		a.verdicts = ev.List
 	case Unroutable:
 		a.unroutable = ev.VIPs
 	case Drain:
@@ -147,7 +152,7 @@ func (a *Announcer) recover(list []RouteStatus) {
 		r.local = s.Instance == "" && s.State != Unprogrammed
 		r.reach.partial = s.State == Partial
 		r.admitted = r.local && s.State != Starting && s.State != NoSession && s.State != Stopped
-		a.sync.done = a.sync.done || r.admitted
+		a.sync.done = a.sync.done || r.admitted && !s.Local
 		switch {
 		case s.Isolated: // until a session is up, or the others have had time to report that they have none
 			a.uplink.of[familyOf(s.VIP)] = sessionCount{alone: true, aloneAt: a.now - isolatedAfter,
@@ -167,7 +172,7 @@ func (a *Announcer) recover(list []RouteStatus) {
 func (a *Announcer) newRoute(s RouteStatus) *route {
 	s.SinceAt = a.now
 	return &route{RouteStatus: s, reach: reach{since: a.now},
-		addedAt: a.now, bidAt: a.now, demotedAt: a.now, trafficAt: a.now, equalAt: a.now,
+		addedAt: a.now, judgedAt: a.now, bidAt: a.now, demotedAt: a.now, trafficAt: a.now, equalAt: a.now,
 		rivals: map[uint32]time.Duration{}, left: map[string]uint32{}}
 }
 
@@ -178,7 +183,7 @@ func (a *Announcer) configure(c *config.Config) {
 		a.uplink, a.sync = uplink{}, syncState{}
 		return
 	}
-	add := func(s RouteStatus) {
+	add := func(s RouteStatus, scripts []*config.Script) {
 		same := func(r *route) bool { return r.VIP == s.VIP }
 		if len(a.routes) == config.MaxBGPRoutes || slices.ContainsFunc(a.routes, same) {
 			return
@@ -188,10 +193,16 @@ func (a *Announcer) configure(c *config.Config) {
 			r = old[k]
 			r.Instance, r.local = s.Instance, r.local && s.Instance == ""
 		}
+		r.scripts, r.NoLastResort = scripts, s.NoLastResort
+		if s.Instance != "" {
+			r.Script, r.Detail, r.Unproven, r.Local = "", "", false, false
+		}
 		a.routes = append(a.routes, r)
 	}
 	for _, vip := range c.Cluster.ActiveVIPs() {
-		add(RouteStatus{VIP: vip, State: Unprogrammed})
+		scripts := c.RouteScripts(vip)
+		add(RouteStatus{VIP: vip, State: Unprogrammed, Unproven: len(scripts) > 0, NoLastResort: !a.cfg.LastResort.V},
+			scripts)
 	}
 	for _, in := range c.Instances {
 		if !slices.ContainsFunc(a.cfg.Announce, func(name config.Value[string]) bool { return name.V == in.Name }) {
@@ -199,7 +210,7 @@ func (a *Announcer) configure(c *config.Config) {
 		}
 		for _, addr := range in.Addresses() {
 			if vip := addr.Prefix.Addr(); vip.IsGlobalUnicast() {
-				add(RouteStatus{VIP: vip, Instance: in.Name, State: Standby})
+				add(RouteStatus{VIP: vip, Instance: in.Name, State: Standby}, nil)
 			}
 		}
 	}
@@ -234,7 +245,7 @@ func (a *Announcer) run() {
 			report = appendEntry(report, r.VIP, int(r.MED))
 		case r.Instance != "" || !r.Announced:
 		case r.State != Active:
-			draining = draining || a.replaced(r)
+			draining = draining || !r.Local && a.dispensable(r)
 		case known:
 			if h.Missing > 0 {
 				report = appendEntry(report, r.VIP, h.Missing)

@@ -94,25 +94,33 @@ func (a *Announcer) decideShared(r *route) {
 	if r.State == Active || !r.Announced {
 		r.demotedAt, r.trafficAt = a.now, a.now
 	}
-	r.local = h.Programmed > 0
+	r.local, r.Local = h.Programmed > 0, h.Local
 	switch r.State = a.state(r, h); {
 	case r.State == Active, r.State == Unprogrammed:
 		r.Announced = r.State == Active
+	case r.Unproven, r.NoLastResort && (r.State == CheckFailed || r.State == NoServers):
+		r.Announced = false
 	case !r.Announced: // a new director first listens for the others
-		r.Announced = !a.replaced(r) && a.now >= r.addedAt+reportLifetime
+		r.Announced = !a.dispensable(r) && a.now >= r.addedAt+reportLifetime && (r.admitted || !r.NoLastResort)
+	case r.Local && r.State == CheckFailed: // it serves nobody, so there is nothing to wait for
+		r.Announced = !a.replaced(r)
 	// After reportLifetime, every report is newer than the demotion. Two directors that are demoted
 	// together therefore do not withdraw in each other's favor.
-	case a.replaced(r) && a.now >= r.demotedAt+reportLifetime:
-		r.Announced = r.countedAt < r.trafficAt+quietFor && a.now < r.demotedAt+a.cfg.DrainWait.V
+	case a.dispensable(r) && a.now >= r.demotedAt+reportLifetime: // only IPVS counts a VIP's packets
+		r.Announced = !r.Local && r.countedAt < r.trafficAt+quietFor && a.now < r.demotedAt+a.cfg.DrainWait.V
 	}
 }
 
 // replaced reports whether another director can take a VIP's traffic.
 func (a *Announcer) replaced(r *route) bool { return a.peers.replace(r.VIP, a.uplink.up) }
 
+// dispensable reports whether a demoted route may go: another director has the traffic, or another site should.
+func (a *Announcer) dispensable(r *route) bool { return a.replaced(r) || r.NoLastResort && a.drained }
+
 // state returns the worst state that applies to an active-active VIP.
 func (a *Announcer) state(r *route, h Health) State {
-	r.admitted = a.sync.done && h.Programmed > 0 && (r.admitted || h.Unchecked == 0)
+	scripts := a.judgeScripts(r)
+	r.admitted = (a.sync.done || h.Local) && h.Programmed > 0 && (r.admitted || h.Unchecked == 0)
 	if r.State == NoServers {
 		r.refilled = a.now + h.Skew
 	}
@@ -124,8 +132,12 @@ func (a *Announcer) state(r *route, h Health) State {
 	switch {
 	case h.Programmed == 0 || slices.Contains(a.unroutable, r.VIP):
 		return Unprogrammed
+	case scripts == CheckFailed:
+		return CheckFailed
 	case h.Working == 0:
 		return NoServers
+	case scripts == CheckStale:
+		return CheckStale
 	// When a pool fails for all directors, they notice it one after another. That must not move the
 	// traffic of the VIP's other services to the last one.
 	case behind && (r.State != Active && r.State != Drained || a.now >= r.equalAt+h.Skew):
@@ -135,7 +147,7 @@ func (a *Announcer) state(r *route, h Health) State {
 	case a.uplink.up(r.VIP) == 0:
 		return NoSession
 		// Real servers return one by one. Until they have, this kernel hashes differently from the others.
-	case !r.admitted, h.Partial && r.State != Active && a.now < r.refilled,
+	case scripts == Starting, !r.admitted, h.Partial && r.State != Active && a.now < r.refilled,
 		r.reach.fewer && r.State != Active && r.State != Drained:
 		return Starting
 	case a.drained:

@@ -12,6 +12,9 @@
 //
 // So lost or late reports can delay a withdrawal, but cannot make all directors withdraw.
 //
+// "last_resort off" trades that guarantee for anycast across clusters: a director that has failed or is
+// drained withdraws in any case. One that merely lacks recent results (scripts.go) still follows the rule.
+//
 // Read state.go first, then decide.go.
 //
 // A director becomes degraded once another has had more working services on the VIP for delay_loop plus

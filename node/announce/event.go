@@ -19,6 +19,8 @@ type (
 	Owned struct{ VIPs []netip.Addr }
 	// Serving reports the services of the active-active VIPs. A VIP is missing while that is unknown.
 	Serving struct{ VIPs map[netip.Addr]Health }
+	// Verdicts reports the scripts that the bgp block tracks. One without a result is missing.
+	Verdicts struct{ List []Verdict }
 	// Unroutable lists the VIPs whose kernel routes the driver could not install.
 	Unroutable struct{ VIPs []netip.Addr }
 	// Drain says whether an operator has drained this director.
@@ -46,6 +48,9 @@ type (
 
 // Health counts the virtual servers of one VIP.
 type Health struct {
+	// Local says that there are none, and that only scripts decide. The VIP then counts as one working service.
+	Local bool
+
 	Programmed int  // in the kernel
 	Working    int  // in the kernel, with enough real servers
 	Unchecked  int  // counted as working, but no health check has confirmed it yet
@@ -102,6 +107,7 @@ func (Recover) event()    {}
 func (Configure) event()  {}
 func (Owned) event()      {}
 func (Serving) event()    {}
+func (Verdicts) event()   {}
 func (Unroutable) event() {}
 func (Drain) event()      {}
 func (Suspend) event()    {}

@@ -16,6 +16,8 @@ const (
 	NoSession    State = "no-session"
 	Partial      State = "partial"
 	Degraded     State = "degraded"
+	CheckStale   State = "check-stale"
+	CheckFailed  State = "check-failed"
 	NoServers    State = "no-servers"
 	Leaving      State = "leaving"
 	Standby      State = "standby"
@@ -38,6 +40,10 @@ func (s State) Reason() string {
 		return "cannot reach some real servers that another director reaches"
 	case Degraded:
 		return "has too few healthy real servers for a service, while another director has enough"
+	case CheckStale:
+		return "has no recent result of a tracked script"
+	case CheckFailed:
+		return "fails a tracked script"
 	case NoServers:
 		return "does not have enough healthy real servers for any service on the VIP"
 	case Leaving:
@@ -60,9 +66,9 @@ func (s State) penalty() uint32 {
 		return step
 	case Starting, NoSession:
 		return 2 * step
-	case Partial, Degraded:
+	case Partial, Degraded, CheckStale:
 		return 3 * step
-	case NoServers, Leaving:
+	case CheckFailed, NoServers, Leaving:
 		return 4 * step
 	}
 	return 0
@@ -80,6 +86,27 @@ type RouteStatus struct {
 	SinceAt   time.Duration `json:"-"`
 	// Isolated says that only other directors have a session for the VIP. See Announcer.IsolatedFor.
 	Isolated bool `json:"isolated,omitempty"`
+	// Script is the tracked vrrp_script that fails or has no recent result. Detail says why it fails.
+	Script string `json:"script,omitempty"`
+	Detail string `json:"detail,omitempty"`
+	// Unproven says that the VIP's scripts have not passed yet, so it gets no route at all.
+	Unproven bool `json:"unproven,omitempty"`
+	// Local says that the VIP has no virtual_server: a program on the director serves it.
+	Local bool `json:"local,omitempty"`
+	// NoLastResort says that a failed or drained director withdraws the route even if no other replaces it.
+	NoLastResort bool `json:"no_last_resort,omitempty"`
+}
+
+// Reason is State.Reason with the script and its result.
+func (r RouteStatus) Reason() string {
+	switch {
+	case r.Script == "":
+	case r.State == CheckFailed:
+		return "fails vrrp_script " + r.Script + " (" + r.Detail + ")"
+	case r.State == CheckStale:
+		return "has no recent result of vrrp_script " + r.Script
+	}
+	return r.State.Reason()
 }
 
 // Session is the state of one BGP session.

@@ -142,7 +142,7 @@ func (a *Announcer) updateSync(repeat bool) {
 	switch {
 	case a.uplink.of[anyFamily].up == 0:
 		*s = syncState{}
-	case s.done || len(a.health) == 0:
+	case s.done || !a.balances():
 	case !s.asking:
 		s.asking, s.askedAt = true, a.now
 		a.emit(AwaitSync{s.id()})
@@ -151,4 +151,14 @@ func (a *Announcer) updateSync(repeat bool) {
 	case repeat:
 		a.emit(AwaitSync{s.id()})
 	}
+}
+
+// balances reports whether some active-active VIP has virtual servers.
+func (a *Announcer) balances() bool {
+	for _, h := range a.health {
+		if !h.Local {
+			return true
+		}
+	}
+	return false
 }

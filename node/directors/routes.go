@@ -98,7 +98,8 @@ func routeOf(s *announce.Status, vip netip.Addr) announce.RouteStatus {
 // SharedVIP is an active-active VIP of a director that is being drained or undrained.
 type SharedVIP struct {
 	VIP netip.Addr `json:"vip"`
-	// Others can take the director's traffic. Without any, a drained director keeps a demoted route.
+	// Others can take the director's traffic. Without any, a drained director keeps a demoted route,
+	// unless the bgp block has "last_resort off".
 	Others []string `json:"others,omitempty"`
 }
 
@@ -125,7 +126,7 @@ func (d All) substitutes(from One, vip netip.Addr) (names, reasons []string) {
 			slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == x.Name && o.Drains() }):
 			reasons = append(reasons, x.Name+" is drained") // its route may not show that yet
 		case r.State != announce.Active:
-			reasons = append(reasons, x.Name+" "+r.State.Reason())
+			reasons = append(reasons, x.Name+" "+r.Reason())
 		case sessionsFor(x.BGP, vip) < sessionsFor(from.BGP, vip):
 			reasons = append(reasons, x.Name+" has fewer established BGP sessions, so some routers may "+
 				"have no route through it")
@@ -141,7 +142,7 @@ func (d All) substitutes(from One, vip netip.Addr) (names, reasons []string) {
 // checkRoutes refuses a drain that leaves one of a director's announced VIPs without a preferred route.
 func (d All) checkRoutes(from One, moves []Move) error {
 	for _, r := range routes(from.BGP) {
-		if r.Instance != "" || !r.Announced || r.State == announce.NoSession {
+		if r.Instance != "" || !r.Announced || r.State == announce.NoSession || r.NoLastResort {
 			continue
 		}
 		if names, reasons := d.substitutes(from, r.VIP); len(names) == 0 {

@@ -26,10 +26,15 @@ func Unrouted(was, is []Health) map[string]string {
 			routed, listed := before[r.VIP]
 			leftVRRP := !listed && r.Instance == "" && len(owned[r.VIP.String()]) > 0
 			if (routed || leftVRRP) && !now[r.VIP] {
-				lost[fmt.Sprintf("no router has a route for %v", r.VIP)] = ""
+				key := fmt.Sprintf("no router has a route for %v", r.VIP)
+				cause := lost[key]
+				if r.Script != "" {
+					cause = h.Director + " " + r.Reason()
+				}
+				lost[key] = cause
 			}
 			if r.State == announce.Unprogrammed && routeOf(was[i].BGP, r.VIP).State != r.State {
-				lost[fmt.Sprintf("%s does not announce %v", h.Director, r.VIP)] = "it " + r.State.Reason()
+				lost[fmt.Sprintf("%s does not announce %v", h.Director, r.VIP)] = "it " + r.Reason()
 			}
 		}
 	}

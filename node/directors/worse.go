@@ -209,6 +209,12 @@ func (h Health) worse(now Health, n int64) (out []Regression) {
 				cmp.Or(in.Detail, in.Reason)))
 		}
 	}
+	for _, r := range routes(now.BGP) { // the service of a new VIP may be started only after the push
+		if old := routeOf(h.BGP, r.VIP); r.State == announce.CheckFailed && old.State != "" && old.Script == "" &&
+			!old.Unproven {
+			out = append(out, regression(problem.RouteCheck, r.VIP.String(), "", "%v: it %s", r.VIP, r.Reason()))
+		}
+	}
 	named := 0
 	for _, v := range now.Services {
 		i := slices.IndexFunc(h.Services, func(o node.ServiceStatus) bool { return o.Service == v.Service })

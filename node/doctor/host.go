@@ -42,7 +42,7 @@ func hostChecks() []Check {
 
 // runsNothing is true before the first push. Whatever else runs on the host is what serves then.
 func (p *patient) runsNothing() bool {
-	return p.Config == nil || len(p.Config.Instances)+len(p.Config.VirtualServers) == 0
+	return p.Config == nil || len(p.Config.Instances)+len(p.Config.VirtualServers)+len(p.bgp().ActiveActive) == 0
 }
 
 func (p *patient) checkOthers() {

@@ -14,6 +14,7 @@ import (
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/reach"
 	"quorate/node/host/internal/standin"
+	"quorate/node/host/internal/verdicts"
 	"quorate/node/host/internal/vrrpworker"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/supervisor"
@@ -77,6 +78,10 @@ func RunRelease(runDir string, log *slog.Logger) error { return standin.Release(
 // ForgetReached discards the published track_service results. Call it when no checker worker runs,
 // or the vrrp worker would use stale results forever.
 func ForgetReached(runDir string) error { return os.RemoveAll(reach.Board(runDir).Dir) }
+
+// ForgetVerdicts discards the published results of the scripts that the bgp block tracks. Call it before the
+// workers start, except in an upgrade, so that no route is announced on the word of an earlier run.
+func ForgetVerdicts(runDir string) error { return os.RemoveAll(verdicts.Board(runDir).Dir) }
 
 // LeasedUntil returns the instant at which the VIP leases of a run directory's vrrp worker end, or 0.
 func LeasedUntil(runDir string) time.Duration { return checkpoint.LeasedUntil(runDir) }

@@ -190,6 +190,7 @@ var extensions = map[string][2]string{
 	"kernel_table":     {"int 1 2147483647", "none"},
 	"announce":         {"words", "none"},
 	"active_active":    {"ips", "none"},
+	"last_resort":      {"bool", "on"},
 	"med":              {"int 2 9999", "100"},
 	"community":        {"communities", "none"},
 	"next_hop":         {"ips", "the director's address"},

@@ -196,7 +196,7 @@ func (s *Services) plan() {
 	want = slices.DeleteFunc(want, func(e ipvs.Entry) bool { return s.joined.left[e.Service.Key] })
 	s.hashOrder.mark(list)
 	if len(s.services) > 0 {
-		s.tuning.apply(&s.out, s.global, s.connSync.enabled(), len(s.routing.vips) > 0)
+		s.tuning.apply(&s.out, s.global, s.connSync.enabled(), s.routing.balances())
 	} else {
 		s.tuning.restore(&s.out)
 	}
@@ -226,5 +226,6 @@ func (s *Services) Conditions(now time.Duration) []event.Condition {
 		s.checks.skippedConditions(s.services),
 		s.pools.uplinks.conditions(now),
 		s.pools.flaps.conditions(now, s.byName),
+		s.routing.conditions(),
 		s.table.Conditions(now))
 }

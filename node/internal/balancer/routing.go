@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/config"
@@ -33,6 +34,7 @@ type routing struct {
 // activeVIP is an active-active VIP with its IPVS services.
 type activeVIP struct {
 	addr      netip.Addr
+	local     bool // it has scripts instead of services
 	keys      []ipvs.Key
 	services  []*service // one for each key
 	skew      time.Duration
@@ -56,6 +58,7 @@ func (r *routing) step(ev announce.Event) {
 func routeEntry(c announce.Changed) event.Entry {
 	e := event.Entry{Instance: c.To.VIP.String(), From: string(c.From.State), To: string(c.To.State),
 		Warn: c.To.State == announce.NoServers || c.To.State == announce.Degraded ||
+			c.To.State == announce.CheckFailed || c.To.State == announce.CheckStale ||
 			c.To.State == announce.Partial || c.To.State == announce.Unprogrammed || c.To.State == announce.Stopped}
 	switch {
 	case !c.To.Announced && c.From.Announced:
@@ -67,7 +70,7 @@ func routeEntry(c announce.Changed) event.Entry {
 	default:
 		e.Event, e.Detail = event.EventRouteDemoted, fmt.Sprintf("route demoted to MED %d", c.To.MED)
 	}
-	e.Detail += ": this director " + c.To.State.Reason()
+	e.Detail += ": this director " + c.To.Reason()
 	return e
 }
 
@@ -95,6 +98,14 @@ func (r *routing) configure(c *config.Config, services []*service) {
 			}
 		}
 	}
+	for _, vip := range each(r.vips) {
+		vip.local = len(vip.services) == 0 && len(c.RouteScripts(vip.addr)) > 0
+	}
+}
+
+// balances reports whether IPVS serves some active-active VIP.
+func (r *routing) balances() bool {
+	return slices.ContainsFunc(r.vips, func(vip activeVIP) bool { return !vip.local })
 }
 
 // skew is how far apart two directors can reach the same verdict: one check interval, plus a margin for
@@ -145,19 +156,29 @@ func (r *routing) update(table *reconcile.Reconciler, p *peers) {
 	if r.stale = len(r.vips) > 0; r.stale && now >= r.surveyAt {
 		r.stale, r.surveyAt = false, now+surveyInterval
 		// A table that is merely unreadable still forwards, so its health checks keep counting.
-		if _, missing := table.Missing(); missing || r.programmed == r.configured {
-			r.survey(table, p.enabled && p.alive(now) > 1)
-		}
+		_, missing := table.Missing()
+		r.survey(table, missing || r.programmed == r.configured, p.enabled && p.alive(now) > 1)
 	}
 	if at, ok := r.machine.Deadline(); ok && now >= at {
 		r.step(announce.Tick{})
 	}
 }
 
-func (r *routing) survey(table *reconcile.Reconciler, voting bool) {
+// survey reports the health of each VIP. Until the table is settled, a VIP with services keeps its last one.
+func (r *routing) survey(table *reconcile.Reconciler, settled, voting bool) {
 	health, refused := make(map[netip.Addr]announce.Health, len(r.vips)), table.RefusedServices()
 	missing := map[*service]int{} // the VIPs of a group share a service
 	for _, vip := range r.vips {
+		if vip.local {
+			health[vip.addr] = announce.Health{Local: true, Programmed: 1, Working: 1}
+			continue
+		}
+		if !settled {
+			if h, known := r.health[vip.addr]; known {
+				health[vip.addr] = h
+			}
+			continue
+		}
 		h := announce.Health{Skew: vip.skew, Detection: vip.detection}
 		for k, v := range vip.services {
 			if !table.Manages(vip.keys[k]) || refused[vip.keys[k]] {
@@ -199,6 +220,32 @@ func (v *service) confirmed() bool {
 		}
 	}
 	return v.up == 0 // the pool is in panic mode
+}
+
+// conditions lists the routes that a tracked script holds back.
+func (r *routing) conditions() (out []event.Condition) {
+	st := r.machine.Status()
+	if st == nil {
+		return nil
+	}
+	for _, x := range st.Routes {
+		c := event.Condition{Subject: x.VIP.String(), SinceAt: x.SinceAt, Reported: true}
+		switch x.State {
+		case announce.CheckFailed:
+			c.Kind, c.Todo = event.EventRouteCheckFailed, "repair the service on this director; the route "+
+				"returns when the script passes"
+		case announce.CheckStale:
+			c.Kind, c.Todo = event.EventRouteCheckStale, "check journalctl -u clusterd: the vrrp worker runs the "+
+				"script, so either that worker is not running (as with -C), or it cannot start the script"
+		default:
+			continue
+		}
+		if c.Text = "the route is not announced, because this director " + x.Reason(); x.Announced {
+			c.Text = "the route is demoted, because this director " + x.Reason()
+		}
+		out = append(out, c)
+	}
+	return out
 }
 
 // Routing returns the BGP sessions and routes, or nil without a bgp block.

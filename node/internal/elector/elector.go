@@ -32,6 +32,7 @@ type Elector struct {
 	groups    []*group
 	index     index
 	trackers  []*tracker
+	verdicts  verdicts
 	watching  bool // files, processes, services or BFD sessions
 	links     map[string]*link
 	delayed   []*link // those with interface_up_down_delays
@@ -145,6 +146,9 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.looped(ev)
 	case event.ScriptResult:
 		e.scriptResult(ev)
+		e.noteVerdict(ev)
+	case event.ScriptVerdicts:
+		e.verdicts = verdicts{list: slices.Clone(ev.List), recovered: true}
 	case event.FileNumber:
 		e.tracked(vrrp.TrackFile, ev.File, func(t *tracker) bool { return t.Number(ev.Number) })
 	case event.ProcessCount:

@@ -86,15 +86,14 @@ func (e *Elector) configureTrackers(c *config.Config) {
 			used[named{kind, t.Name}] = true
 		}
 	}
+	use(vrrp.TrackScript, c.ScriptTracks())
 	services := event.ServiceTracks(c)
 	for _, i := range c.Instances {
-		use(vrrp.TrackScript, i.TrackScripts)
 		use(vrrp.TrackFile, i.TrackFiles)
 		use(vrrp.TrackProcess, i.TrackProcesses)
 		use(vrrp.TrackService, services[i.Name])
 	}
 	for _, g := range c.SyncGroups {
-		use(vrrp.TrackScript, g.TrackScripts)
 		use(vrrp.TrackFile, g.TrackFiles)
 		use(vrrp.TrackProcess, g.TrackProcesses)
 	}
@@ -133,6 +132,7 @@ func (e *Elector) configureTrackers(c *config.Config) {
 		t.keepRole(old)
 	}
 	e.recovered.Scripts = nil
+	e.configureVerdicts(c)
 	var watch event.WatchTrackers
 	for _, f := range c.TrackFiles {
 		add(vrrp.TrackerConfig{Kind: vrrp.TrackFile, Name: f.Name},

@@ -79,6 +79,8 @@ func Kinds() []EventKind {
 		"quorum.gained",
 		"quorum.lost",
 		"route.announced",
+		"route.check-failed",
+		"route.check-stale",
 		"route.demoted",
 		"route.withdrawn",
 		"route.withheld",

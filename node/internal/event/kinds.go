@@ -140,6 +140,10 @@ const (
 	EventPathFinding EventKind = "path.finding"
 	// The director announces a VIP by BGP.
 	EventRouteAnnounced EventKind = "route.announced"
+	// A script that the bgp block tracks for a VIP is failing.
+	EventRouteCheckFailed EventKind = "route.check-failed"
+	// A script that the bgp block tracks for a VIP has no recent result.
+	EventRouteCheckStale EventKind = "route.check-stale"
 	// The director asks the routers to prefer other directors for a VIP.
 	EventRouteDemoted EventKind = "route.demoted"
 	// The director has withdrawn its route for a VIP.

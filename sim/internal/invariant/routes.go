@@ -35,6 +35,8 @@ type BGP struct {
 	CutOff               bool             // packets do not reach the router
 	BFDDown              bool
 	Stopping             bool
+	Drained              func() bool
+	Passes               func(script string) bool // whether it would pass now
 }
 
 type routeRule uint8
@@ -44,6 +46,7 @@ const (
 	ruleBlind
 	ruleUnannounced
 	ruleAllWithdrawn
+	ruleLastResort
 )
 
 // condition identifies a bad condition.
@@ -89,6 +92,7 @@ func (j *Checker) Routed(nextHops History) {
 		for _, vip := range h.routed.vips {
 			hops := nextHops.Owners(vip)
 			j.checkOffer(h, vip)
+			j.checkLastResort(h, vip)
 			if len(hops) == 0 {
 				j.checkAnnounced(h, vip)
 			} else if slices.Contains(hops, h.Name()) {
@@ -137,9 +141,44 @@ func (h *Host) offer(vip netip.Addr) (offered, preferred bool) {
 	return false, false
 }
 
+// servesLocally reports whether an active-active VIP has scripts instead of virtual servers.
+func (h *Host) servesLocally(vip netip.Addr) bool {
+	c := h.Config()
+	return len(c.RouteScripts(vip)) > 0 && !slices.ContainsFunc(c.VirtualServers, func(v *config.VirtualServer) bool {
+		return slices.ContainsFunc(keysOf(c, v), func(k ipvs.Key) bool { return k.Addr == vip })
+	})
+}
+
+// scriptsPass reports whether the scripts of an active-active VIP pass, and how long they need to notice a change.
+func (h *Host) scriptsPass(vip netip.Addr) (pass bool, notice time.Duration) {
+	pass = true
+	for _, s := range h.Config().RouteScripts(vip) {
+		pass = pass && h.BGP().Passes(s.Name)
+		notice = max(notice, time.Duration(max(s.Rise.V, s.Fall.V))*s.Interval.V+s.Timeout.V)
+	}
+	return pass, notice
+}
+
+// yields reports whether the configuration leaves an active-active VIP to other sites when this one fails.
+func (h *Host) yields(vip netip.Addr) bool {
+	return h.shares(vip) && !h.Config().Cluster.BGP.LastResort.V
+}
+
+// checkLastResort checks that "last_resort off" withdraws the route of a director that cannot serve.
+func (j *Checker) checkLastResort(h *Host, vip netip.Addr) {
+	if offered, _ := h.offer(vip); !offered || !h.decides() || !h.yields(vip) {
+		return
+	}
+	if _, answering, certain, notice := j.usable(h, vip); !answering && certain &&
+		j.outlasts(condition{rule: ruleLastResort, vip: vip, host: h}, notice+reaction) {
+		j.violate(served, "%s announces %v despite \"last_resort off\", but has not served it for %v", h.Name(), vip,
+			notice+reaction)
+	}
+}
+
 // programmed reports whether the kernel has a service on an active-active VIP, or holds an instance's VIP.
 func (h *Host) programmed(vip netip.Addr) bool {
-	if !h.shares(vip) {
+	if !h.shares(vip) || h.servesLocally(vip) {
 		return h.Local(vip) && slices.Contains(h.routed.vips, vip)
 	}
 	table, _ := h.IPVSTable()
@@ -166,6 +205,10 @@ func (j *Checker) checkOffer(h *Host, vip netip.Addr) {
 func (j *Checker) usable(h *Host, vip netip.Addr) (listed, answering, certain bool, notice time.Duration) {
 	if !h.shares(vip) {
 		return h.programmed(vip), h.programmed(vip), true, 0
+	}
+	pass, notice := h.scriptsPass(vip)
+	if !pass || h.servesLocally(vip) {
+		return true, pass && h.programmed(vip), true, notice
 	}
 	table, _ := h.IPVSTable()
 	certain = true
@@ -252,6 +295,15 @@ func (j *Checker) checkAnnounced(h *Host, vip netip.Addr) {
 	rule, limit := ruleAllWithdrawn, reaction
 	if h.shares(vip) && (j.world.Now()-j.conns.changedAt < reportAge || !j.allInformed()) {
 		rule, limit = ruleUnannounced, reportAge
+	}
+	if h.yields(vip) || h.shares(vip) && len(h.Config().RouteScripts(vip)) > 0 {
+		_, answering, certain, notice := j.usable(h, vip)
+		if !answering || !certain || h.yields(vip) && h.BGP().Drained() {
+			return
+		}
+		if rule, limit = ruleUnannounced, reportAge+notice; h.yields(vip) && !h.servesLocally(vip) {
+			limit += h.Config().Cluster.SyncWait()
+		}
 	}
 	if j.outlasts(condition{rule: rule, vip: vip, host: h}, limit) {
 		j.routes.unannounced++

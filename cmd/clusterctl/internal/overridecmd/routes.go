@@ -56,7 +56,7 @@ func routeOutcome(st *health.Status, req api.MoveRequest, v directors.SharedVIP)
 		return line + "has withdrawn its route", true
 	case d.State == announce.Active:
 		return line + "has not yet made its BGP route less preferred, so routers may still send it traffic", false
-	case len(v.Others) == 0:
+	case len(v.Others) == 0 && !d.NoLastResort:
 		return line + "keeps announcing its route as a last resort, because no other director has " +
 			"an active route", true
 	}

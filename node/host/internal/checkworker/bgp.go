@@ -15,6 +15,7 @@ import (
 	"quorate/node/host/frame"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/routing"
+	"quorate/node/host/internal/verdicts"
 	"quorate/node/host/supervisor"
 )
 
@@ -32,7 +33,7 @@ type bgp struct {
 	reported []announce.Session // to the machine
 
 	suspended bool // as last given to the machine
-	bfdWatch  loop.Task
+	watchers  loop.Task
 	stopping  bool
 }
 
@@ -68,11 +69,18 @@ func (w *worker) configureBGP(c *config.Config) {
 	if w.bfd != nil {
 		w.bfd.ConfigureBGP(b.cfg)
 	}
-	ctx := b.bfdWatch.Restart(w.loop)
+	ctx := b.watchers.Restart(w.loop)
 	if w.cfg.RunDir != "" {
 		go bfd.FollowBGP(ctx, w.cfg.RunDir, b.cfg, func(neighbor netip.Addr, state string) {
 			w.loop.Do(func() { b.sessions.SetBFD(neighbor, state) })
 		}, w.loop.ErrorSink())
+	}
+	if w.cfg.RunDir != "" && len(c.Cluster.RouteTracks()) > 0 {
+		go verdicts.Follow(ctx, w.cfg.RunDir, func(list []announce.Verdict) {
+			w.postRouting(announce.Verdicts{List: list})
+		}, w.loop.ErrorSink())
+	} else { // they would be outdated if a later configuration tracked the same scripts
+		w.machine.Step(clock.Instant(), node.RoutingEvent{Event: announce.Verdicts{}})
 	}
 }
 

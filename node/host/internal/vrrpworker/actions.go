@@ -7,6 +7,7 @@ import (
 
 	"quorate/internal/control"
 	"quorate/node"
+	"quorate/node/host/internal/verdicts"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/proc"
 	"quorate/node/host/rtnetlink"
@@ -74,6 +75,8 @@ func (w *worker) Act(a node.Action) {
 		w.notifiers.Scripts.Track(a)
 	case node.WatchTrackers:
 		w.follow(a)
+	case node.ScriptVerdicts:
+		verdicts.Publish(w.verdicts, a.List)
 	case node.Notify:
 		w.notifiers.Notify(a)
 	case node.AskCaught:

@@ -9,6 +9,7 @@ import (
 	"quorate/node/host/bfd"
 	"quorate/node/host/internal/ownaddr"
 	"quorate/node/host/internal/reach"
+	"quorate/node/host/internal/verdicts"
 	"quorate/node/host/proc"
 )
 
@@ -36,6 +37,23 @@ func (w *worker) startBFD(bg context.Context, wg *sync.WaitGroup) {
 	w.bfd = bfd.New(func(b node.BFDSession) { w.loop.Post(b) }, publish, w.loop.ErrorSink())
 	w.bfd.Source = w.ownSource
 	wg.Go(func() { w.bfd.Run(bg) })
+}
+
+// recoverVerdicts gives the machine what the previous worker last told the checker worker.
+func (w *worker) recoverVerdicts() {
+	list, err := verdicts.Read(w.cfg.RunDir)
+	if err != nil {
+		w.cfg.Log.Warn("cannot load the script results from before the vrrp worker restarted", "error", err)
+	} else if len(list) > 0 {
+		w.give(node.ScriptVerdicts{List: list})
+	}
+}
+
+// startVerdicts writes the verdicts that the machine publishes.
+func (w *worker) startVerdicts(bg context.Context, wg *sync.WaitGroup) {
+	if trouble := w.loop.ErrorSink(); w.cfg.RunDir != "" {
+		wg.Go(func() { w.verdicts.Run(bg, func(err error) { trouble("vrrp_script results for BGP", err) }) })
+	}
 }
 
 // ownSource chooses a source address by the same rule as BGP. Any goroutine may call it.

@@ -23,9 +23,11 @@ import (
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/report"
 	"quorate/node/host/internal/syncdaemon"
+	"quorate/node/host/internal/verdicts"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/lookout"
 	"quorate/node/host/notify"
+	"quorate/node/host/numbers"
 	"quorate/node/host/proc"
 	"quorate/node/host/rtnetlink"
 	"quorate/node/host/supervisor"
@@ -76,6 +78,7 @@ type worker struct {
 	lookForOthers chan struct{}
 
 	bfd       *bfd.Sessions
+	verdicts  numbers.Board
 	trackers  loop.Task
 	stoppers  stoppers
 	files     loop.TrackFiles
@@ -88,6 +91,7 @@ func newWorker(cfg Config) *worker {
 	cfg.Load = loadWithKeys(cfg.Config)
 	cfg.Parse = parseWithKeys(cfg.Config)
 	w := &worker{cfg: cfg, machine: node.NewElector(), buf: make([]byte, 64<<10), ifaces: map[string]*iface{}}
+	w.verdicts = verdicts.Board(cfg.RunDir)
 	w.loop = loop.New(cfg.Config, w.machine, w)
 	w.report, w.waited = w.loop.Reporter(), w.machine.Waited
 	w.peers = peers{conn: cfg.Conn, post: w.loop.Post,
@@ -108,6 +112,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		}
 		defer w.checkpoint.Close()
 		w.recover()
+		w.recoverVerdicts()
 	}
 	if cfg.Clustered() {
 		w.lookout = lookout.New(cfg.Log)
@@ -240,6 +245,7 @@ func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
 		wg.Go(func() { w.lookout.Run(bg, w.loop.Post) })
 	}
 	w.startBFD(bg, wg)
+	w.startVerdicts(bg, wg)
 	seen := w.others
 	w.lookForOthers = make(chan struct{}, 1)
 	wg.Go(func() { proc.WatchOthersOn(bg, w.lookForOthers, seen, w.loop.Post) })
