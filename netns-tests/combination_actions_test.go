@@ -19,7 +19,7 @@ type siteAction struct {
 
 func everySite(combination) bool      { return true }
 func clustered(c combination) bool    { return !c.has(standalonePair) }
-func speaksBGP(c combination) bool    { return c.has(bgpVIP, activeActive) }
+func speaksBGP(c combination) bool    { return c.has(bgpVIP, activeActive, anycastVIP) }
 func hasPrimary(c combination) bool   { return c.has(onPrimary) }
 func elects(c combination) bool       { return !c.has(onPrimary) }
 func steerable(c combination) bool    { return clustered(c) && elects(c) }
@@ -285,7 +285,7 @@ func (s *combinedSite) loseService(*rand.Rand) {
 	d := s.owner()
 	used := s.usedBy(d)
 	s.judge.step("stop the tracked service on "+d, promise{outage: s.scriptInterval() + handOver, to: anyOther, lasts: true,
-		only: func(v siteVIP) bool { return v.instance != "" && used(v) }}.because("check-failed", d), s.stopServing[d])
+		only: func(v siteVIP) bool { return v.anycast() || v.instance != "" && used(v) }}.because("check-failed", d), s.stopServing[d])
 	s.judge.step("start the tracked service on "+d, s.failback().because("check-recovered", d),
 		func() { s.serve(d, localPort) })
 }

@@ -23,6 +23,7 @@ const (
 	lvsVIP       trait = "lvs"
 	bgpVIP       trait = "bgp"
 	activeActive trait = "ecmp"
+	anycastVIP   trait = "anycast" // active-active without IPVS
 
 	ipv4Only  trait = "ipv4"
 	ipv6Only  trait = "ipv6"
@@ -42,7 +43,7 @@ const (
 // properties are the dimensions of the combination test.
 var properties = [...][]trait{
 	{standalonePair, memberPair, witnessedPair, memberTrio},
-	{plainVIP, lvsVIP, bgpVIP, activeActive},
+	{plainVIP, lvsVIP, bgpVIP, activeActive, anycastVIP},
 	{ipv4Only, ipv6Only, dualStack},
 	{"", onRaft, onEtcd},
 	{"", withLeases}, {"", withNopreempt}, {"", withUnicast}, {"", withVMAC}, {"", withGroup}, {"", withNotify},
@@ -81,7 +82,7 @@ func parseCombination(name string) (c combination) {
 // valid reports whether the manual allows the combination.
 func (c combination) valid() bool {
 	if c.has(standalonePair) {
-		return !c.has(onRaft, onEtcd, withLeases, bgpVIP, activeActive)
+		return !c.has(onRaft, onEtcd, withLeases, bgpVIP, activeActive, anycastVIP)
 	}
 	return c.has(onRaft, onEtcd) && !(c.has(memberPair) && c.has(onRaft) && c.has(withLeases))
 }

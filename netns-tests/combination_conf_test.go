@@ -22,6 +22,8 @@ type siteVIP struct {
 	routed   bool   // by BGP
 }
 
+func (v siteVIP) anycast() bool { return v.instance == "" && !v.balanced }
+
 func (v siteVIP) service() netip.AddrPort {
 	if v.balanced {
 		return netip.AddrPortFrom(v.addr, farmPort)
@@ -50,8 +52,8 @@ func vipAddress(last int, ipv6, routed bool) netip.Addr {
 func (c combination) vips() (all []siteVIP) {
 	for i, ipv6 := range []bool{c.has(ipv6Only), !c.has(ipv4Only)} {
 		all = append(all, siteVIP{vipAddress(240+i, ipv6, c.has(bgpVIP)), "VI_" + "AB"[i:i+1], c.has(lvsVIP), c.has(bgpVIP)})
-		if c.has(activeActive) && (i == 0 || c.has(dualStack)) {
-			all = append(all, siteVIP{vipAddress(10, ipv6, true), "", true, true})
+		if c.has(activeActive, anycastVIP) && (i == 0 || c.has(dualStack)) {
+			all = append(all, siteVIP{vipAddress(10, ipv6, true), "", c.has(activeActive), true})
 		}
 	}
 	return all
@@ -159,7 +161,7 @@ func (s *combinedSite) renderCluster(line func(string, ...any)) {
 	if s.has(withLeases) {
 		line(" takeover quorum")
 	}
-	if s.has(bgpVIP, activeActive) {
+	if speaksBGP(s.combination) {
 		line(" bgp {\n  local_as 65010")
 		for _, v := range s.routedFamilies() {
 			line("  neighbor %v {\n   remote_as 65000\n   bfd\n   bfd_interval %v\n   bfd_multiplier %d\n  }",
@@ -171,6 +173,9 @@ func (s *combinedSite) renderCluster(line func(string, ...any)) {
 			} else if v.routed {
 				line("  active_active %v", v.addr)
 			}
+		}
+		if s.has(anycastVIP) {
+			line("  track_script {\n   service\n  }")
 		}
 		line(" }")
 	}

@@ -106,6 +106,7 @@ func (j *siteJudge) step(name string, p promise, do func()) {
 	j.name, j.broken = name, false
 	defer j.explain()
 	j.Logf("%s %5.1f s: %s", time.Now().Format("15:04:05.000"), time.Since(j.began).Seconds(), name)
+	routes := j.anycastRoutes()
 	do()
 	time.Sleep(max(p.watch, time.Second))
 	if p.unserved {
@@ -127,9 +128,10 @@ func (j *siteJudge) step(name string, p promise, do func()) {
 		if p.only != nil && !p.only(v) {
 			p.outage, p.to, p.breaks = 0, "", false
 		}
-		j.judgeRequests(v, p, before[v] != j.owner[v], end)
+		moved := before[v] != j.owner[v] || v.anycast() && routes != j.anycastRoutes()
+		j.judgeRequests(v, p, moved, end)
 		j.judgeOwners(v, p, before[v], notes[j.notified:])
-		j.judgeConnections(v, p, before[v] != j.owner[v])
+		j.judgeConnections(v, p, moved)
 	}
 	for _, v := range j.vips() {
 		if from := before[v]; from != "" && from != j.owner[v] && clustered(j.combination) {
@@ -138,6 +140,19 @@ func (j *siteJudge) step(name string, p promise, do func()) {
 	}
 	j.since, j.notified = end, len(notes)
 	j.reopen()
+}
+
+// anycastRoutes returns the router's next hops for the anycast VIPs. Connections break when they change.
+func (j *siteJudge) anycastRoutes() (routes string) {
+	for _, v := range j.vips() {
+		if v.anycast() {
+			family := map[bool]string{true: "-4", false: "-6"}[v.addr.Is4()]
+			out, err := j.lab.Host("gw").Command(j.ctx, "ip", family, "route", "show", v.addr.String()).Output()
+			j.check(err)
+			routes += string(out)
+		}
+	}
+	return routes
 }
 
 // explain shows what the directors logged during a step that broke its promise.

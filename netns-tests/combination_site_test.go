@@ -209,7 +209,7 @@ func (s *combinedSite) addRouter() {
 		"ipv6.fib_multipath_hash_policy=1")
 	s.ip("gw", "link set client up", "address add 203.0.113.1/24 dev client", "address add fd03::1/64 dev client nodad")
 	s.ip("client", "address add fd03::10/64 dev eth0 nodad", "route add default via 203.0.113.1", "route add ::/0 via fd03::1")
-	if !s.has(bgpVIP, activeActive) {
+	if !speaksBGP(s.combination) {
 		return
 	}
 	testenv.Need(s, "bird")
