@@ -6,17 +6,9 @@ import (
 	"quorate/vrrp"
 )
 
-// withGroup returns the instance and the other members of its sync group.
-func (i *instance) withGroup() []*instance {
-	if i.group == nil {
-		return []*instance{i}
-	}
-	return i.group.members
-}
-
 // follows returns the "primary" script that must pass for the instance, or its sync group, to be MASTER, or "".
 func (i *instance) follows() string {
-	for _, m := range i.withGroup() {
+	for _, m := range i.movesWith() {
 		if at := slices.IndexFunc(m.own.tracks,
 			func(l vrrp.Tracked) bool { return l.Config().Role && l.Weight == 0 && !l.Reverse }); at >= 0 {
 			return m.own.tracks[at].Config().Name
@@ -31,7 +23,7 @@ func (i *instance) standby() string {
 	if len(i.faults) > len(i.roles) {
 		return ""
 	}
-	for _, m := range i.withGroup() {
+	for _, m := range i.movesWith() {
 		if len(m.roles) > 0 {
 			return m.roles[0]
 		}
