@@ -162,7 +162,7 @@ func (s *combinedSite) losePower(*rand.Rand) {
 func (s *combinedSite) switchOver(r *rand.Rand) {
 	from, to := s.primary, s.backup(r)
 	p := promise{outage: s.scriptInterval() + vrrpDown, to: to, only: func(v siteVIP) bool { return v.instance != "" }}
-	s.judge.step("make "+to+" the primary", p.because("check-failed", from), func() {
+	s.judge.step("make "+to+" the primary", p.because("primary-changed", from), func() {
 		s.demote()
 		s.promote(to)
 	})
@@ -175,7 +175,7 @@ func (s *combinedSite) losePrimary(r *rand.Rand) {
 	if s.has(withLeases) {
 		p.outage = leaseDown
 	}
-	s.judge.step("cut the power of the primary "+from, p.because("host-down", from), func() {
+	s.judge.step("cut the power of the primary "+from, p.because("primary-changed", to), func() {
 		s.powerOff(from)
 		s.demote()
 		s.promote(to)

@@ -25,7 +25,8 @@ const (
 // shortCombinations are the cases outside a soak. No actions means all.
 var shortCombinations = map[string]string{
 	"witness-plain-ipv4-raft-leases-nopreempt-unicast-notify": "",
-	"trio-bgp-dual-raft-vmac-group":                           "session-loss,upgrade,restart-bgp,reboot,drain,power-loss,failover",
+	"trio-bgp-dual-raft-vmac-group-builtin":                   "session-loss,upgrade,restart-bgp,reboot,drain,power-loss,failover",
+	"pair-anycast-ipv4-raft-primary":                          "switchover,restart-vrrp,push",
 	"pair-lvs-dual-raft":                                      "upgrade,power-loss,drain",
 }
 
