@@ -191,7 +191,11 @@ func (d *decoder) checkBraces(s *syntax.Stmt, wantBlock bool) bool {
 		d.Errorf(s.Pos, "missing-brace", kw, "write "+kw+" ... { ... }", "%s is a block, but its { is missing", kw)
 		return false
 	case !wantBlock && s.IsBlock:
-		d.Errorf(s.Open, "unexpected-brace", kw, hintNoBlock,
+		hint := hintNoBlock
+		if k := s.Scope.Lookup(s.Words[len(s.Words)-1].Text); k != nil && k.IsBlock() {
+			hint = "start a new line before " + k.Name + ", and put each setting on its own line"
+		}
+		d.Errorf(s.Open, "unexpected-brace", kw, hint,
 			"%s takes no block, so the lines between these braces are ignored", kw)
 	}
 	return true

@@ -37,8 +37,8 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 			rest = strings.TrimSpace(rest + " " + w.Text)
 		}
 		hint = "remove the punctuation: " + lex.Shorten(strings.TrimSpace(n+" "+strings.TrimLeft(rest, "=: ")))
-	} else if path == "vrrp_script" && s.IsBlock && d.schema.Lookup("virtual_server.real_server", kw) != nil {
-		hint = `use a "script" line, or one of ` + strings.Join(schema.ScriptChecks, ", ")
+	} else if h := d.scriptHint(s); h != "" {
+		hint = h
 	} else if block, ok := d.schema.BGPBlockOf(path, kw); ok {
 		hint = kw + " belongs " + schema.Where(block)
 	} else if n, ok := d.schema.Nearest(path, kw); ok {
@@ -147,7 +147,7 @@ func oldPeers(d *decoder, s *syntax.Stmt) {
 
 // checkVersion reports a keyword that is deprecated, or newer than the keepalived of Debian 12.
 func (d *decoder) checkVersion(k *schema.Keyword, at Pos) {
-	if d.renamed {
+	if d.renamed || strings.HasPrefix(k.Block, "vrrp_script.") { // keepalived has no such block
 		return
 	}
 	switch k.In227 {

@@ -338,6 +338,8 @@ func (d *decoder) ip(w syntax.Word, kw string) (netip.Addr, bool) {
 			hint = fmt.Sprintf("separate the port with a space: %s %d", ap.Addr(), ap.Port())
 		} else if host, _, ok := strings.Cut(w.Text, "/"); ok && lex.IsAddr(host) {
 			hint = "use: " + host
+		} else if w.Text == "localhost" {
+			hint = "use 127.0.0.1 or ::1: host names are not resolved"
 		} else if strings.ContainsFunc(w.Text, unicode.IsLetter) && !strings.Contains(w.Text, ":") {
 			hint = "use an address, such as 192.168.2.240: host names are not resolved"
 		}

@@ -398,7 +398,7 @@ func (x *crossCheck) samePriority(name string, all []placed) {
 		if p.Priority.V == 255 {
 			x.Errorf(pos, "same-priority", "priority", hint,
 				"%s: each of these directors would own the VIPs at startup", text)
-		} else {
+		} else if !slices.ContainsFunc(p.TrackScripts, func(t Track) bool { return x.configs[p.node].MarksPrimary(t.Name) }) {
 			x.Warnf(pos, "same-priority", "priority", hint,
 				"%s; the highest IP address would win the election", text)
 		}

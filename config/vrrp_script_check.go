@@ -22,7 +22,9 @@ func scriptCheckRules() []rule {
 		set: flag(func(d *decoder) *Value[bool] { return &d.script.Primary })}}
 	for _, kind := range schema.ScriptChecks {
 		out = append(out, rule{block: S, keyword: kind, open: openScriptCheck, close: closeScriptCheck,
-			note: oursBlock(kind + " in a vrrp_script")})
+			note: note{Info, "not-in-keepalived", kind + " in a vrrp_script is supported by quorate, but not by keepalived",
+				`if a keepalived host NAME also reads this file, prefix each line of this block with "@^NAME", and ` +
+					`give that host a script: @NAME script "COMMAND"`}})
 	}
 	return out
 }
@@ -67,6 +69,47 @@ func closeScriptCheck(d *decoder, s *syntax.Stmt) {
 		}
 	}
 	d.completeCheck(k)
+	if k.HTTP == nil {
+		return
+	}
+	for _, u := range k.HTTP.URLs {
+		if u.Path.Set && !strings.HasPrefix(u.Path.V, "/") && !strings.Contains(u.Path.V, "://") {
+			d.Warnf(u.Path.Pos, "bad-value", "path", "begin the path with /", "servers reject a request for %q",
+				u.ShownPath())
+		}
+	}
+}
+
+// scriptHint says what an unknown keyword inside a vrrp_script may have meant, or returns "".
+func (d *decoder) scriptHint(s *syntax.Stmt) string {
+	switch kw, path := s.Keyword(), s.Path(); {
+	case path == "vrrp_script" && s.IsBlock && strings.HasPrefix(kw, "HTTPS"):
+		return "did you mean SSL_GET?"
+	case path == "vrrp_script" && s.IsBlock && strings.HasPrefix(kw, "HTTP"):
+		return "did you mean HTTP_GET?"
+	case path == "vrrp_script" && s.IsBlock && d.schema.Lookup("virtual_server.real_server", kw) != nil:
+		return `use a "script" line, or one of ` + strings.Join(schema.ScriptChecks, ", ")
+	case !strings.HasPrefix(path, "vrrp_script."):
+	case d.schema.Lookup(path+".url", kw) != nil:
+		return "put it into a url block: url { " + kw + " ... }"
+	case d.schema.Lookup(path, "connect_"+kw) != nil:
+		return "did you mean connect_" + kw + "?"
+	case d.schema.Lookup("vrrp_script", kw) != nil:
+		return kw + " belongs in the vrrp_script block, outside the check"
+	}
+	return ""
+}
+
+// checkShellSyntax warns about an argument of a vrrp_script that only a shell would understand.
+func (d *decoder) checkShellSyntax(c Command) {
+	for _, w := range c.Argv[1:] {
+		if slices.Contains([]string{">", "|", "||", "&&", "2>", "&>", "2>&1"}, strings.TrimSuffix(w, "/dev/null")) {
+			d.Warnf(c.Pos, "shell-syntax", "script", `delete it, since only the exit status counts, or call a shell: `+
+				`"/bin/sh -c '...'"`, "the command runs without a shell, as in keepalived, so %q is passed to the "+
+				"program as an argument", w)
+			return
+		}
+	}
 }
 
 // closeBuiltIn validates a vrrp_script that has a check, and sets its timeouts. The default is at least a second,

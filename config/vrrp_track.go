@@ -80,6 +80,9 @@ func closeScript(d *decoder, s *syntax.Stmt) {
 			"check such as: TCP_CHECK { connect_port 80 }",
 			"vrrp_script %s has no script", sc.Name)
 	}
+	if len(sc.Command.Argv) > 0 {
+		d.checkShellSyntax(sc.Command)
+	}
 	if sc.Timeout.V > sc.Interval.V && sc.Timeout.Set {
 		d.Infof(sc.Timeout.Pos, "slow-script", "timeout", "set \"timeout\" no higher than \"interval\"",
 			`"timeout" is longer than "interval", so a slow run of the script causes the next run to be skipped`)
