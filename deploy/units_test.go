@@ -45,7 +45,7 @@ func TestProfiles(t *testing.T) {
 // value can keep a service from starting. To extend a list, first look the entry up in the man
 // pages of version 239.
 func TestOldestSystemd(t *testing.T) {
-	anyValue := strings.Fields(`After AppArmorProfile Before ConditionFileNotEmpty Description
+	anyValue := strings.Fields(`After AppArmorProfile Before ConditionFileNotEmpty ConditionPathExistsGlob Description
 		Documentation Environment EnvironmentFile
 		IOSchedulingClass LimitMEMLOCK LimitNICE LimitRTPRIO Nice OnCalendar Persistent RandomizedDelaySec
 		ReadWritePaths RestartSec RuntimeDirectory RuntimeDirectoryMode TimeoutStopSec UMask WantedBy Wants`)
