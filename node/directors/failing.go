@@ -102,17 +102,14 @@ func (d All) blocks(raised int, group []node.InstanceStatus, name string) (block
 		if i.Order != nil { // the new failover replaces it
 			best -= max(i.Order.Priority-i.Base, 0)
 		}
-		preempts := func(master int) bool {
-			return master < best && (master < i.PreemptBelow || i.PreemptBelow == 0 && i.Preempt)
-		}
 		outranked := slices.ContainsFunc(d.List, func(x One) bool {
 			o := d.instance(x.Name, in.Name)
 			return x.Name != name && o != nil && o.Order == nil && o.Priority >= best
 		})
-		if outranked || !preempts(in.Priority) {
+		if outranked || !preempts(*i, best, in.Priority) {
 			return false
 		}
-		blocked = blocked || !preempts(raised)
+		blocked = blocked || !preempts(*i, best, raised)
 	}
 	return blocked
 }

@@ -114,9 +114,14 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 // order that another one is about to end.
 func (d All) own(in node.InstanceStatus, name string) int {
 	if about := d.about(in.Name); slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && about(o) }) {
-		return in.Base
+		return cmp.Or(in.OwnPriority, in.Base)
 	}
 	return cmp.Or(in.Best, in.Base)
+}
+
+// preempts reports whether an instance with that priority replaces a master with the other.
+func preempts(in node.InstanceStatus, priority, master int) bool {
+	return master < priority && (master < in.PreemptBelow || in.PreemptBelow == 0 && in.Preempt)
 }
 
 // keeps reports whether an owner is safe from preemption, because it is healthy and runs local changes.
@@ -218,14 +223,19 @@ func (d All) Failback(name string) ([]node.VIPOrder, []Move, error) {
 	if err != nil {
 		return rest, moves, nil //nolint:nilerr // it is not known from whom to whom
 	}
-	best := claim{}
+	after, best := owner.in.Priority, claim{}
+	if d.instance(owner.node, in) == nil {
+		after = owner.in.MasterPriority
+	} else if o := owner.in.Order; o != nil && !o.Drains() {
+		after = cmp.Or(owner.in.OwnPriority, owner.in.Base) // earlier releases report no OwnPriority
+	}
 	for _, x := range d.List {
 		if i := d.instance(x.Name, in); i != nil && x.Name != owner.node && i.State == vrrp.Backup.String() &&
-			i.Priority > best.in.Priority {
+			i.Priority > best.in.Priority && preempts(*i, i.Priority, after) {
 			best = claim{x.Name, *i}
 		}
 	}
-	if !best.in.Preempt || best.in.Priority <= owner.in.Base || d.keeps(owner) {
+	if best.node == "" || d.keeps(owner) {
 		return rest, moves, nil
 	}
 	to, _ := d.director(best.node)
@@ -452,8 +462,8 @@ func (d All) above(in node.InstanceStatus, name string) int {
 // returns says whether a director takes an instance once it is no longer drained.
 func (d All) returns(in node.InstanceStatus, name string) (m Move, ok bool) {
 	_, owner, err := d.owned(in.Name)
-	if err != nil || owner.node == name || !in.Preempt || cmp.Or(in.Best, in.Base) <= owner.in.Priority ||
-		in.Standby != "" || d.keeps(owner) {
+	if err != nil || owner.node == name || in.State == vrrp.Fault.String() || d.keeps(owner) ||
+		!preempts(in, cmp.Or(in.OwnPriority, in.Best, in.Base), owner.in.Priority) {
 		return m, false
 	}
 	return Move{Instance: in.Name, VIPs: in.VIPs, From: owner.node, To: name}, true

@@ -210,3 +210,31 @@ func TestNoReturnFromLocalChanges(t *testing.T) {
 		}
 	}
 }
+
+// The end of an override is judged by the priorities that apply afterwards, including all weights.
+func TestReturnWithWeights(t *testing.T) {
+	for own, returns := range map[int]bool{50: true, 100: false, 120: false} {
+		order := node.VIPOrder{Node: "d1", Instance: "VI_1", Priority: 201 - own}
+		d := three(func(name string, in *node.InstanceStatus) {
+			if in.Base, in.Priority, in.Best = 100, 100, 100; name == "d1" {
+				in.Priority, in.Best, in.OwnPriority, in.Order = 101, 101, own, &order
+			}
+		})
+		d.Orders = []node.VIPOrder{order}
+		if _, moves, err := d.Failback("VI_1"); err != nil || (len(moves) > 0) != returns {
+			t.Errorf("undo with priority %d: %+v, %v", own, moves, err)
+		}
+	}
+	for own, returns := range map[int]bool{140: false, 160: true} {
+		order := node.VIPOrder{Node: "d2"}
+		d := three(func(name string, in *node.InstanceStatus) {
+			if name == "d2" {
+				in.Priority, in.Best, in.OwnPriority, in.Order = 1, 160, own, &order
+			}
+		})
+		d.Orders = []node.VIPOrder{order}
+		if _, moves, err := d.Undrain("d2"); err != nil || (len(moves) > 0) != returns {
+			t.Errorf("undrain with priority %d: %+v, %v", own, moves, err)
+		}
+	}
+}

@@ -83,6 +83,9 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
 		Transitions: slices.Clone(i.moves), SplitBrain: i.splitBrain.finished(e.now),
 	}
+	if s.Order != nil {
+		s.OwnPriority = int(vrrp.Evaluate(uint8(s.Base), i.own.tracks).Priority)
+	}
 	if i.m.State() == vrrp.Fault { // the fault that began it may have ended
 		s.Standby = i.standby()
 		if f := i.m.Faults(); len(f) > 0 {
@@ -152,6 +155,8 @@ type InstanceStatus struct {
 	Best      int           `json:"best_priority,omitempty"` // if everything tracked were healthy
 	// what is not, and what that costs: "load exit 1 (-60)"
 	Lowered string `json:"lowered,omitempty"`
+	// OwnPriority is what Priority would be without Order. It is set only while there is one.
+	OwnPriority int `json:"own_priority,omitempty"`
 	// Follows is the "primary" script that must pass here for the instance or its sync group to be MASTER.
 	Follows string `json:"follows,omitempty"`
 	// Standby is the "primary" script that alone keeps the instance in FAULT, which is then normal. Such scripts

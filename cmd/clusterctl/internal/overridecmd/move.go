@@ -201,6 +201,9 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		until = answer.Until.UTC().Format(time.DateTime) + " UTC"
 	}
 	missing := func(st *health.Status) string {
+		if m.req.Instance != "" && m.req.Undo {
+			nameWinners(st, answer.Moves)
+		}
 		return pendingMove(st, answer.Moves, m.req.Instance != "" || m.req.Undo)
 	}
 	late := ""
@@ -329,6 +332,18 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 		}
 	}
 	return lines
+}
+
+// nameWinners replaces the predicted new owners by the actual ones. Among backups of equal priority, the
+// fastest takes over.
+func nameWinners(st *health.Status, moves []directors.Move) {
+	for k, m := range moves {
+		for _, l := range st.VIPs {
+			if l.Instance == m.Instance && len(l.Owners) == 1 && l.Owner != m.From {
+				moves[k].To = l.Owner
+			}
+		}
+	}
 }
 
 // pendingMove describes a VIP that has not moved yet, or returns "". The new owner must match only if

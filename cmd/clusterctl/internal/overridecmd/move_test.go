@@ -50,3 +50,15 @@ func TestMoveWarnsOfFailingTracker(t *testing.T) {
 		}
 	}
 }
+
+// Either of two backups with equal priority may take the VIP after an undo.
+func TestUndoAcceptsAnyWinner(t *testing.T) {
+	moves := []directors.Move{{Instance: "VI_1", From: "d1", To: "d2"}}
+	for _, owner := range []string{"d1", "d3"} {
+		st := &health.Status{VIPs: []health.VIPLine{{Instance: "VI_1", Owner: owner, Owners: []string{owner}}}}
+		nameWinners(st, moves)
+		if pending := pendingMove(st, moves, true); (pending == "") != (owner == "d3") {
+			t.Errorf("%s is the owner: %q, %+v", owner, pending, moves)
+		}
+	}
+}
