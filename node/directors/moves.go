@@ -93,8 +93,7 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		}
 		if to == nil && !force {
 			return nil, nil, refuse("make another director available, or use --force (for example, if the "+
-				"backup runs keepalived). With --force, "+from.Name+" keeps the VIPs until a backup "+
-				"takes over",
+				"backup runs keepalived). With --force, "+d.forced(in.Name, from.Name),
 				"no other director can take %s from %s%s", in.Name, from.Name, why)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
@@ -108,6 +107,27 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		return nil, nil, err
 	}
 	return append(d.without(func(old node.VIPOrder) bool { return old.Node == o.Node }), o), moves, nil
+}
+
+// forced says what a forced drain does to an instance. A drained backup answers the owner's priority 0 like any
+// other, and both then have priority 1.
+func (d All) forced(instance, owner string) string {
+	var drained []string
+	for _, x := range d.List {
+		if i := d.instance(x.Name, instance); i != nil && i.State == vrrp.Backup.String() && d.drained(x.Name, *i) {
+			drained = append(drained, x.Name)
+		}
+	}
+	if len(drained) > 0 {
+		return "the VIPs may stay on " + owner + " or move to the drained " + strings.Join(drained, " or ") +
+			", because all drained directors have the same priority"
+	}
+	return owner + " keeps the VIPs until a backup takes over"
+}
+
+func (d All) drained(name string, in node.InstanceStatus) bool {
+	return drainedLocally(in) ||
+		slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() })
 }
 
 // own is the priority that a director has for an instance with everything in order, and without an
@@ -399,8 +419,7 @@ func (d All) unfit(name string, in *node.InstanceStatus, owner node.InstanceStat
 	switch {
 	case in == nil:
 		return "does not respond, or does not run this vrrp_instance"
-	case slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() }),
-		drainedLocally(*in):
+	case d.drained(name, *in):
 		return isDrained
 	case in.Standby != "":
 		return "has the wrong role according to " + in.Standby + ", and the database decides the roles"

@@ -238,3 +238,18 @@ func TestReturnWithWeights(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedDrainExplainsForce(t *testing.T) {
+	for state, want := range map[string]string{"FAULT": "d1 keeps the VIPs", "BACKUP": "move to the drained d2 or d3"} {
+		d := three(func(name string, in *node.InstanceStatus) {
+			if name != "d1" {
+				in.State = state
+			}
+		})
+		d.Orders = []node.VIPOrder{{Node: "d2"}, {Node: "d3"}}
+		var no *Refusal
+		if _, _, err := d.Drain(node.VIPOrder{Node: "d1"}, false); !errors.As(err, &no) || !strings.Contains(no.Todo, want) {
+			t.Errorf("the others are in state %s: %#v, want %q", state, err, want)
+		}
+	}
+}
