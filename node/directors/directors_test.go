@@ -183,4 +183,9 @@ func TestWorseByScript(t *testing.T) {
 			t.Errorf("%q, want %d, for %+v", got, c.worse, c.is)
 		}
 	}
+	is := all(1, 1)
+	is[1].Trackers[0].Detail = "status 404" // d1 runs an earlier release
+	if got, _ := Worse(all(0, 0), is, 2); fmt.Sprint(got) != "[script app fails on every director (d2: status 404)]" {
+		t.Errorf("%q lacks the reason", got)
+	}
 }

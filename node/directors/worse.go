@@ -76,6 +76,19 @@ func failingOnAll(all []Health) (out []string) {
 	return out
 }
 
+// whyFails returns one director's reason for an element of failingOnAll, in parentheses. Earlier releases
+// report none.
+func whyFails(all []Health, tracker string) string {
+	for _, h := range all {
+		for _, t := range h.Trackers {
+			if t.Kind+" "+t.Name == tracker && t.Detail != "" {
+				return " (" + h.Director + ": " + t.Detail + ")"
+			}
+		}
+	}
+	return ""
+}
+
 // Regression is something that is worse than before a push. Key stays the same while it lasts.
 type Regression struct {
 	Key  problem.Key
@@ -104,7 +117,7 @@ func Regressions(was, is []Health, n int64) (out []Regression, unowned []string)
 	before := failingOnAll(was)
 	for _, t := range failingOnAll(is) {
 		if !slices.Contains(before, t) {
-			out = append(out, regression(problem.OwnerCheck, t, "", "%s fails on every director", t))
+			out = append(out, regression(problem.OwnerCheck, t, "", "%s fails on every director%s", t, whyFails(is, t)))
 		}
 	}
 	for _, now := range is {

@@ -44,10 +44,13 @@ type TrackerStatus struct {
 	FailsSince int64  `json:"fails_since,omitempty"`
 	Check      string `json:"check,omitempty"`   // of a script: the kind of its built-in check
 	Primary    bool   `json:"primary,omitempty"` // the script should pass on exactly one director
-	Detail     string `json:"detail,omitempty"`  // of a primary script: why it fails
+	Detail     string `json:"detail,omitempty"`  // of a script or process: why it fails
 	// Inherited says that a push has changed a primary script, and that Health is still that of the old one.
 	Inherited bool `json:"inherited,omitempty"`
 }
+
+// maxDetail bounds TrackerStatus.Detail, in characters.
+const maxDetail = 300
 
 // Trackers lists everything that instances track except interfaces, in file order.
 func (e *Elector) Trackers() []TrackerStatus {
@@ -57,13 +60,13 @@ func (e *Elector) Trackers() []TrackerStatus {
 			Health: t.Health().String(), Exit: t.exit, Value: t.Value()}
 		if t.Health() == vrrp.HealthBad {
 			s.FailsSince = t.pushed
+			if t.script != nil || t.Config().Kind == vrrp.TrackProcess {
+				s.Detail = fmt.Sprintf("%.*s", maxDetail, t.Detail())
+			}
 		}
 		if sc := t.script; sc != nil {
 			if s.Primary = sc.Primary.V; sc.Check != nil {
 				s.Check = sc.Check.Kind
-			}
-			if s.Primary && t.Health() == vrrp.HealthBad {
-				s.Detail = t.Detail()
 			}
 			s.Inherited = s.Primary && !t.judged && t.Health() != vrrp.HealthUnknown
 		}
