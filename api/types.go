@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -245,6 +246,15 @@ type CreatedToken struct {
 type Generation struct {
 	cluster.Generation
 	Note string `json:"note,omitempty"`
+}
+
+// RollbackMessage is the default message of a manual rollback to g. Like status, it names the generation that
+// first had these files.
+func (g Generation) RollbackMessage() string {
+	if g.Again > 0 {
+		return fmt.Sprintf("rollback to generation %d (the same files as generation %d)", g.Again, g.Number)
+	}
+	return fmt.Sprintf("rollback to generation %d", g.Number)
 }
 
 // TokenRequest is the body of POST /api/v1/tokens.

@@ -230,9 +230,13 @@ func rollback(ctx context.Context, c *api.Client, o Order) ([]string, error) {
 	if to == 0 {
 		return nil, api.Errorf(api.CodeUsage, "there is no generation before %d to roll back to", active)
 	}
+	g, err := c.Generation(ctx, to)
+	if err != nil {
+		return nil, err
+	}
 	var lines []string
 	_, err = c.Push(ctx, api.PushRequest{ID: rand.Text(), Again: to, IfRev: &active,
-		Message: fmt.Sprintf("rollback to generation %d", to)}, func(e api.PushEvent) {
+		Message: g.RollbackMessage()}, func(e api.PushEvent) {
 		lines = append(lines, Step(e))
 	})
 	return lines, err

@@ -99,6 +99,15 @@ func TakenBack(id string) (n int64, ok bool) {
 	return n, err == nil && id == returnID(n)
 }
 
+// Restores returns the generation that g rolled back to, as its message names it, or 0. For an automatic
+// rollback that is the one before the failed push, even if that was a rollback itself.
+func Restores(g cluster.Generation) int64 {
+	if tried, ok := TakenBack(g.ID); ok {
+		return tried - 1
+	}
+	return g.Again
+}
+
 func returnTxn(r LocalStore, active cluster.KV, g cluster.Generation) cluster.Txn {
 	txn, err := packedTxn(r, nil, active, g, nil) // who knows trials reads that
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"quorate/agent/internal/local"
 	"quorate/api"
+	"quorate/cluster/rollout"
 	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/host/supervisor"
@@ -159,7 +160,7 @@ func (s *Set) Observe(name string, m supervisor.Message) Update {
 		s.countRepair(e)
 		if e.Event == node.EventConfigApplied && !e.First && e.Generation > 0 {
 			if g, err := s.self.Gens.Head(e.Generation); err == nil {
-				e.Facts.Restores = g.Again
+				e.Facts.Restores = rollout.Restores(g)
 			}
 		}
 		s.self.Journal.Add(e)

@@ -12,7 +12,9 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/agent/journal"
 	"quorate/api"
+	"quorate/cluster"
 	"quorate/node"
+	"quorate/node/host/generations"
 	"quorate/node/host/supervisor"
 )
 
@@ -163,5 +165,22 @@ func TestEarlyCrashes(t *testing.T) {
 	s.Observe(Checker, supervisor.Message{Kind: supervisor.KindHello, PID: 16, Crashes: 6})
 	if st := w.status(now); !st.Crashes() || st.Restarts != 6 {
 		t.Errorf("after a hello that reports 6 crashes: %+v", st)
+	}
+}
+
+// Generation 5 was rolled back to 4, which had the files of 2. The journal must name 4, like push and history.
+func TestRollbackTarget(t *testing.T) {
+	now := time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
+	self := testSelf(&now)
+	self.Gens = &generations.Dir{Path: t.TempDir()}
+	g := cluster.Generation{Number: 6, ID: "return-5", Again: 2, Main: "k", Files: map[string]string{"k": ""}}
+	g.Hash = g.ComputeHash()
+	if err := self.Gens.Save(g); err != nil {
+		t.Fatal(err)
+	}
+	New(self, nil, &fakeConn{}, false).Observe(Checker, supervisor.Message{Kind: supervisor.KindEntry,
+		Entry: &node.Entry{Time: now, Event: node.EventConfigApplied, Generation: 6}})
+	if list := self.Journal.List(time.Time{}); len(list) != 1 || list[0].Facts.Restores != 4 {
+		t.Errorf("%+v, want a rollback to generation 4", list)
 	}
 }

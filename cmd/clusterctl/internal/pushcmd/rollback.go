@@ -66,7 +66,7 @@ func Rollback(c *cli.Session) *cobra.Command {
 				p.ifRev = active.Number // replace only the generation that was examined
 			}
 			p.req.Main, p.req.Files, p.req.Again = g.Main, g.Files, n
-			p.req.Message = cmp.Or(p.req.Message, fmt.Sprintf("rollback to generation %d", n))
+			p.req.Message = cmp.Or(p.req.Message, g.RollbackMessage())
 			return p.push(ctx, cl)
 		},
 	}
