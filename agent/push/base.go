@@ -10,6 +10,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/cluster/rollout"
 	"quorate/config"
 )
 
@@ -60,7 +61,7 @@ func (p *push) checkBase() error {
 	if n < 0 {
 		n, how, foreign = p.resembles()
 	}
-	if foreign && !p.hasChangesSince(n) {
+	if foreign && !p.hasChangesSince(p.pastRollback(n)) {
 		return p.late("this file "+how+", but the cluster is now at generation %d", n, active)
 	}
 	if b := p.req.Base; b != nil && *b != active && !p.hasChangesSince(*b) {
@@ -68,6 +69,17 @@ func (p *push) checkBase() error {
 		return p.late("generation %d became active while your push was in progress", active)
 	}
 	return nil
+}
+
+// pastRollback returns the generation that automatically rolled back generation n, or else n. That rollback
+// has nothing that a file based on n could lack.
+func (p *push) pastRollback(n int64) int64 {
+	if g, err := cluster.LocalGenerations(p.st).Head(n + 1); err == nil && g.Number <= p.baseNumber() {
+		if tried, ok := rollout.TakenBack(g.ID); ok && tried == n {
+			return g.Number
+		}
+	}
+	return n
 }
 
 // file is what a refused push is known by when it comes again: its path, or the content if it has
