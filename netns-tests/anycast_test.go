@@ -248,7 +248,8 @@ func TestAnycastCluster(t *testing.T) {
 		w.ctl("d1", "wait", "--for=healthy")
 		w.killNSD("d1")
 		r.routesTo("d2")
-		w.comesToPrint(10*time.Second, "d2", "status", "DEGRADED", "withdrawn", "fails vrrp_script dns", "refused")
+		w.comesToPrint(10*time.Second, "d2", "status", "DEGRADED", "withdrawn", "vrrp_script dns fails", "refused",
+			"!this director")
 		w.prints("d2", "events 198.51.100.10", 0, "route.withdrawn", "refused")
 	})
 	w.killNSD("d2")
@@ -295,7 +296,7 @@ func TestAnycastStaleResult(t *testing.T) {
 	w.startFromFile("d1", file)
 	w.comesToPrint(10*time.Second, "d1", "status", "HEALTHY", "announced")
 	w.check(os.Rename(script, script+".away"))
-	w.comesToPrint(15*time.Second, "d1", "status", "DEGRADED", "has no recent result of vrrp_script service")
+	w.comesToPrint(15*time.Second, "d1", "status", "DEGRADED", "vrrp_script service has no recent result")
 	w.prints("d1", "why 198.51.100.10", 0, "demoted", "30100")
 	w.check(os.Rename(script+".away", script))
 	w.comesToPrint(10*time.Second, "d1", "status", "HEALTHY", "announced")

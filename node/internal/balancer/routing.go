@@ -222,7 +222,8 @@ func (v *service) confirmed() bool {
 	return v.up == 0 // the pool is in panic mode
 }
 
-// conditions lists the routes that a tracked script holds back.
+// conditions lists the routes that a tracked script holds back. Status joins equal conditions of several
+// directors, so the texts must not say "this director".
 func (r *routing) conditions() (out []event.Condition) {
 	st := r.machine.Status()
 	if st == nil {
@@ -232,16 +233,19 @@ func (r *routing) conditions() (out []event.Condition) {
 		c := event.Condition{Subject: x.VIP.String(), SinceAt: x.SinceAt, Reported: true}
 		switch x.State {
 		case announce.CheckFailed:
-			c.Kind, c.Todo = event.EventRouteCheckFailed, "repair the service on this director; the route "+
-				"returns when the script passes"
+			c.Kind, c.Todo = event.EventRouteCheckFailed, "repair the service; the route returns when the script passes"
+			c.Text = "vrrp_script " + x.Script + " fails (" + x.Detail + ")"
 		case announce.CheckStale:
 			c.Kind, c.Todo = event.EventRouteCheckStale, "check journalctl -u clusterd: the vrrp worker runs the "+
 				"script, so either that worker is not running (as with -C), or it cannot start the script"
+			c.Text = "vrrp_script " + x.Script + " has no recent result"
 		default:
 			continue
 		}
-		if c.Text = "the route is not announced, because this director " + x.Reason(); x.Announced {
-			c.Text = "the route is demoted, because this director " + x.Reason()
+		if x.Announced {
+			c.Text = "the route is demoted, because " + c.Text
+		} else {
+			c.Text = "the route is not announced, because " + c.Text
 		}
 		out = append(out, c)
 	}
