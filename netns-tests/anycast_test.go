@@ -264,6 +264,7 @@ func TestAnycastCluster(t *testing.T) {
 	w.prints("d1", "drain d2", 0, "d2 has withdrawn its route")
 	r.routesTo()
 	w.comesToPrint(10*time.Second, "d1", "status", "DEGRADED", "only other sites")
+	w.comesToPrint(10*time.Second, "d1", "doctor", "only other sites")
 	w.prints("d1", "undrain d1", 0, "d1 announces its route again")
 	r.routesTo("d1")
 }

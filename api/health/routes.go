@@ -214,8 +214,9 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 			note(Degraded, node.EventRouteWithheld, "the VIP's owner has not announced the route yet", todo)
 		}
 	case !unknown && !some(func(d DirectorRoute) bool { return d.State != announce.Drained || !d.NoLastResort }):
-		note(Degraded, node.EventRouteWithheld, "the route is withdrawn, so only other sites can serve the VIP: "+
-			l.Reasons(), todo)
+		note(Degraded, node.EventKind(problem.RouteDrained),
+			"the route is withdrawn, so only other sites can serve the VIP: "+l.Reasons(),
+			"after the maintenance, run clusterctl undrain for each director")
 	case some(func(d DirectorRoute) bool { return d.pending }):
 		note(Degraded, node.EventRouteWithheld, "the route has not been sent to a router yet; during a "+
 			"graceful restart, routers keep the previous route", "this takes a few seconds")

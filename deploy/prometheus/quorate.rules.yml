@@ -81,13 +81,26 @@ groups:
 
       # BGP
       - alert: QuorateNoRoute
-        expr: max by (cluster, vip) (quorate_bgp_route_announced) == 0
+        expr: |
+          max by (cluster, vip) (quorate_bgp_route_announced) == 0
+          unless on (cluster, vip) (
+            count by (cluster, vip) (quorate_bgp_route_state{state="drained"})
+            == count by (cluster, vip) (quorate_bgp_route_state)
+            and on (cluster) quorate_problems{code="route.drained"} > 0)
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: "no director announces {{ $labels.vip }}"
           description: "Routers have no route for this VIP."
           runbook: "clusterctl why {{ $labels.vip }} explains each director's state."
+      - alert: QuorateSiteDrained
+        expr: max by (cluster) (quorate_problems{code="route.drained"}) > 0
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: "all directors are drained, and have withdrawn their routes"
+          description: "With last_resort off, only other sites can serve the active-active VIPs."
+          runbook: "clusterctl status names the VIPs; clusterctl undrain ends a drain."
       - alert: QuorateRouteImpaired
         expr: count by (cluster, instance, vip) (quorate_bgp_route_state{state=~"starting|partial|degraded|check-.*|no-servers|unprogrammed|stopped"})
         for: 2m

@@ -43,6 +43,7 @@ const (
 	SessionDown      Code = "bgp.down"
 	Demoted          Code = "route.demoted"
 	Withheld         Code = "route.withheld"
+	RouteDrained     Code = "route.drained"
 	NoRoute          Code = "route.withdrawn"
 	RouteCheck       Code = "route.check-failed"
 	RouteUnserved    Code = "route.unserved"
@@ -159,6 +160,7 @@ var table = []Spec{
 	{"route.demoted", Warning, Redundancy, notifies, "a director has no active route for a VIP", nil},
 	{"route.unserved", Critical, Clients, notifies, "every director that announces a VIP fails its script", nil},
 	{"route.withdrawn", Critical, Clients, notifies | rollsBack, "no director announces a VIP", nil},
+	{RouteDrained, Warning, Redundancy, notifies, "all directors are drained, and have withdrawn a route", nil},
 	{"route.withheld", Warning, Redundancy, notifies, "a route has not reached a router yet", nil},
 	{"script.disabled", Warning, Redundancy, notifies, "a tracked script cannot be started", nil},
 	{"script.stale", Warning, Redundancy, notifies, "a built-in check cannot be run, so its result is old", nil},
