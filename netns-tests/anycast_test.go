@@ -267,6 +267,8 @@ func TestAnycastCluster(t *testing.T) {
 	w.comesToPrint(10*time.Second, "d1", "doctor", "only other sites")
 	w.prints("d1", "undrain d1", 0, "d1 announces its route again")
 	r.routesTo("d1")
+
+	w.logs("d1", "because clusterd is stopping", func() { w.end("d1", "clusterd", syscall.SIGTERM) })
 }
 
 const anycastProgram = `vrrp_script service {

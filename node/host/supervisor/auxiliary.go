@@ -53,3 +53,14 @@ func (w *watchdog) noticeUpgrade() {
 		time.Sleep(upgradeNotice)
 	}
 }
+
+// SignalStopping tells the checker worker that clusterd is about to stop.
+const SignalStopping = unix.Signal(45)
+
+// noticeStop precedes the end of the vrrp worker, if BGP is in use. That worker shuts BFD down, so the routers
+// end their sessions before the checker worker gets its own SIGTERM.
+func (w *watchdog) noticeStop() {
+	if w.alive(func(c *child) bool { return c.Serves != "" }) {
+		w.signal(SignalStopping, func(c *child) bool { return c.Name == "checker" })
+	}
+}

@@ -494,6 +494,7 @@ func (w *watchdog) stop() {
 	w.stopping = true
 	w.final.Store(true)
 	w.sdNotify(daemon.SdNotifyStopping)
+	w.noticeStop()
 	named := func(name string) func(*child) bool { return func(c *child) bool { return c.Name == name } }
 	if !w.Standalone && w.alive(named("cluster")) && w.alive(named("vrrp")) && w.alive(named("checker")) {
 		w.end(syscall.SIGTERM, named("vrrp"))

@@ -152,7 +152,7 @@ const (
 	EventRouteWithheld EventKind = "route.withheld"
 	// A BGP session is established.
 	EventBGPUp EventKind = "bgp.up"
-	// A BGP session was lost, or cannot be established.
+	// A BGP session was lost, cannot be established, or ends because clusterd is stopping.
 	EventBGPDown EventKind = "bgp.down"
 	// This director's probes cannot reach a service on a VIP that another director owns.
 	EventPathProbe EventKind = "path.probe"

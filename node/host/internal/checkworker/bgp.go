@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"os"
+	"os/signal"
 	"slices"
 	"time"
 
@@ -156,6 +158,18 @@ func (w *worker) listenToSpeaker(ctx context.Context) {
 			e := node.Entry{Event: node.EventWorkerDied, Instance: "bgp", Detail: m.Entry.Detail, Warn: true}
 			w.loop.Do(func() { w.report.Event(e) })
 		}
+	}
+}
+
+// awaitStop records the stop of clusterd as the reason why the sessions end.
+func (w *worker) awaitStop(ctx context.Context) {
+	notice := make(chan os.Signal, 1)
+	signal.Notify(notice, supervisor.SignalStopping)
+	defer signal.Stop(notice)
+	select {
+	case <-ctx.Done():
+	case <-notice:
+		w.loop.Do(func() { w.sessionsChanged(w.bgp.sessions.Stop()) })
 	}
 }
 

@@ -140,6 +140,7 @@ func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
 	}
 	if w.cfg.Speaker != nil {
 		wg.Go(func() { w.listenToSpeaker(bg) })
+		wg.Go(func() { w.awaitStop(bg) })
 	}
 	if w.cfg.Alone && w.cfg.Conn == nil {
 		wg.Go(func() { w.serve(bg) })

@@ -31,6 +31,7 @@ type session struct {
 	changedAt time.Duration
 	losses    []time.Duration // the latest flapCount
 	logged    bool            // the last event was bgp.down
+	stopping  bool            // see Sessions.Stop
 }
 
 func (s *session) flapping(now time.Duration) bool {
@@ -93,6 +94,19 @@ func (t *Sessions) Tick(now time.Duration) (entries []node.Entry) {
 	return entries
 }
 
+// Stop returns the entries for a stop of clusterd. What the routers do after that is only their reaction, and
+// causes no entries.
+func (t *Sessions) Stop() (entries []node.Entry) {
+	for _, s := range t.list {
+		if s.Up && !s.stopping {
+			entries = append(entries, node.Entry{Instance: s.Neighbor.String(), Event: node.EventBGPDown,
+				Detail: "this director ends the BGP session, because clusterd is stopping"})
+		}
+		s.stopping = true
+	}
+	return entries
+}
+
 func (s *session) update(now time.Duration, next announce.Session) []node.Entry {
 	quiet, wasUp, lost := s.flapping(now), s.Up, s.known && next.Flaps > s.Flaps
 	next.BFD, next.Error, next.Todo = s.BFD, fmt.Sprintf("%.300s", next.Error), fmt.Sprintf("%.300s", next.Todo)
@@ -104,7 +118,7 @@ func (s *session) update(now time.Duration, next announce.Session) []node.Entry 
 	}
 	e := node.Entry{Instance: s.Neighbor.String()}
 	switch {
-	case quiet:
+	case quiet, s.stopping:
 		return nil
 	case s.Up && (!wasUp || s.logged):
 		e.Event, e.Detail = node.EventBGPUp, fmt.Sprintf("the BGP session with AS %d is established", s.RemoteAS)

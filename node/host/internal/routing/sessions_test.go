@@ -53,3 +53,15 @@ func TestSessions(t *testing.T) {
 		}
 	}
 }
+
+func TestStopIsTheCause(t *testing.T) {
+	router := netip.MustParseAddr("192.0.2.1")
+	var sessions Sessions
+	sessions.Configure(0, &config.BGP{Neighbors: []*config.BGPNeighbor{{Addr: router}}})
+	sessions.Hear(time.Second, []announce.Session{{Neighbor: router, Up: true}})
+	entries := append(sessions.Stop(), sessions.Hear(2*time.Second,
+		[]announce.Session{{Neighbor: router, Flaps: 1, Error: "the router ended the session"}})...)
+	if len(entries) != 1 || entries[0].Warn || !strings.Contains(entries[0].Detail, "clusterd is stopping") {
+		t.Errorf("got %+v", entries)
+	}
+}
