@@ -96,7 +96,7 @@ func TestPrimary(t *testing.T) {
 	})
 	d1.Store(true)
 	s.settled("d1", "d2")
-	s.prints("d1", "clusterctl why PRIMARY", "no longer the primary")
+	s.prints("d1", "clusterctl why PRIMARY", "which marks the primary, stopped passing")
 
 	d2.Store(true)
 	s.prints("d1", "clusterctl status --check", "MORE THAN ONE PRIMARY: the check passes on d1 and d2")
@@ -118,6 +118,7 @@ func TestPrimary(t *testing.T) {
 	s.sh("d2", "systemctl stop clusterd")
 	s.prints("d1", "clusterctl status --check", "PRIMARY: NO OWNER among the reachable members")
 	s.sh("d1", "! clusterctl status | grep 'NO PRIMARY'")
+	s.prints("d1", "clusterctl why PRIMARY", "adverts from the last owner, d2, stopped")
 }
 
 // A standalone replica knows of the primary only by its adverts.

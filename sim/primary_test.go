@@ -24,6 +24,43 @@ func primaryConf() string {
 	return conf
 }
 
+// After a switchover to d2, status and why explain the present state, and not that switchover.
+func TestPrimaryAfterSwitchover(t *testing.T) {
+	t.Parallel()
+	for _, x := range []struct {
+		name, verbs string
+		verdict     health.Verdict
+		because     string
+	}{
+		{"power loss", "crash d2;run 5s", health.Critical, "adverts from the last owner, d2, stopped"},
+		{"power loss long ago", "crash d2;run 400s", health.Critical, "adverts from the last owner, d2, stopped"},
+		{"stop", "stop d2;run 5s", health.Critical, "d2, stopped: clusterd is not running on that host"},
+		{"the check fails", "script d2 leader exit=1;run 5s", health.Critical,
+			"d2: script leader, which marks the primary, stopped passing ("},
+		{"the check fails beside a dead replica", "crash d1;run 9s;script d2 leader exit=1;run 5s", health.Critical,
+			"d2: script leader, which marks the primary, stopped passing ("},
+		{"the check recovers", "script d2 leader exit=1;run 5s;script d2 leader exit=0;run 20s", health.Healthy,
+			"d2: script leader, which marks the primary, passed again after a failure ("},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			c := newSchedule(t, 1)
+			c.do("world nodes=(d1,d2,d3)")
+			c.do("push\n%s", primaryConf())
+			c.observer = newObserver(c.s.World())
+			c.wait(15)
+			for verb := range strings.SplitSeq("script d1 leader exit=1;run 3s;script d2 leader exit=0;run 20s;"+x.verbs, ";") {
+				c.do("%s", verb)
+			}
+			reports, ev := c.ask(c.w.members[2])
+			st := health.Merge("d3", reports, c.wall(c.w.Now()))
+			why.Annotate(st, ev)
+			if l := st.VIPs[0]; st.Verdict != x.verdict || l.Unseen || !strings.Contains(l.Because, x.because) {
+				t.Errorf("%s, %+v; want %s, %q", st.Verdict, l, x.verdict, x.because)
+			}
+		})
+	}
+}
+
 func TestPrimaryDiagnosis(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {

@@ -35,7 +35,7 @@ func (f *Members) explain(ctx context.Context, st *health.Status, reports []heal
 	}
 	since := st.Time
 	for _, l := range st.VIPs {
-		if fmt.Fprint(&state, l.Instance, l.VIP, l.Owners, l.Reason, ";"); l.Since.Before(since) {
+		if fmt.Fprint(&state, l.Instance, l.VIP, l.Owners, l.LastOwner, l.Unseen, l.Reason, ";"); l.Since.Before(since) {
 			since = l.Since // zero without an owner
 		}
 	}

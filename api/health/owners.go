@@ -126,8 +126,8 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 	case s.Standalone != "" && l.Unseen: // judgeCandidate reports the fault
 	case l.Unseen:
 		who := unseenPrimary(cs, reports)
-		s.note(Degraded, problem.Unconfirmed, l.Instance, fmt.Sprintf("%s: %s sent adverts a moment ago, but cannot be "+
-			"asked whether it still holds the VIP. The other directors stand by", l.Instance, who),
+		s.note(Degraded, problem.Unconfirmed, l.Instance, fmt.Sprintf("%s: the latest adverts came from %s, which "+
+			"cannot be asked whether it still holds the VIP. The other directors stand by", l.Instance, who),
 			"check clusterd on "+who).Cause.Director = who
 	case !slices.ContainsFunc(cs, func(c claim) bool { return !c.standsBy() }):
 		s.onlyStandbys(l, cs, silent > 0)

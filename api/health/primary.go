@@ -133,7 +133,7 @@ func (s *Status) decidedBy(script string, p Problem) bool {
 func HeardOwner(st *api.NodeStatus, in node.InstanceStatus) netip.Addr {
 	for _, h := range st.Heard {
 		if in.Standby != "" && h.VRID == in.VRID && h.Interface == in.Interface && h.Address.Is4() == in.Source.Is4() &&
-			h.Address != in.Source && h.Priority > 0 && st.Time.Sub(h.Last) < node.HeardEvery*3/2 {
+			h.Address != in.Source && h.Priority > 0 && !h.Silent && st.Time.Sub(h.Last) < node.HeardEvery*3/2 {
 			return h.Address
 		}
 	}
@@ -159,6 +159,25 @@ func unseenPrimary(cs []claim, reports []Report) string {
 	return ""
 }
 
+// lastOwner returns VIPLine.LastOwner. No journal that can be read has that director's takeover, because a
+// standby logs nothing about other routers.
+func lastOwner(l VIPLine, cs []claim, reports []Report) (name string) {
+	if len(l.Owners) > 0 || l.Heard != "" || l.Beside != "" {
+		return ""
+	}
+	for _, c := range cs {
+		if !c.live || !c.in.LastSender.IsValid() {
+			continue
+		}
+		at := slices.IndexFunc(reports, func(r Report) bool { return r.Sends(c.in.LastSender) })
+		if at < 0 || reports[at].Status != nil || name != "" && name != reports[at].Member.Name {
+			return ""
+		}
+		name = reports[at].Member.Name
+	}
+	return name
+}
+
 func (c claim) standsBy() bool { return c.live && c.in.Standby != "" }
 
 // onlyStandbys reports an instance without an owner, for which every director that answers stands by.
@@ -171,6 +190,9 @@ func (s *Status) onlyStandbys(l VIPLine, cs []claim, partial bool) {
 	text := l.Instance + ": NO OWNER"
 	todo := "ask the database which host is its primary (Patroni: patronictl list)"
 	switch {
+	case l.LastOwner != "":
+		text += " among the reachable members (its last owner, " + l.LastOwner + ", does not answer)"
+		todo += ". If that is " + l.LastOwner + ", start clusterd there or switch the database over"
 	case partial:
 		text += " among the reachable members"
 		todo += ". If that is an unreachable member, start clusterd there or switch the database over"
@@ -182,7 +204,9 @@ func (s *Status) onlyStandbys(l VIPLine, cs []claim, partial bool) {
 	if in.Follows != in.Standby {
 		who, todo = "a host that is not the primary", "bring back a replica of the database, and clusterd on its host"
 	}
-	s.note(Critical, problem.NoOwner, l.Instance, fmt.Sprintf("%s: only %s may hold it, and %s rules out %s", text, who,
-		in.Standby, strings.Join(names, ", ")), todo).
-		Cause = Cause{Subject: in.Standby, Reasons: []problem.Reason{problem.PrimaryChanged}}
+	p := s.note(Critical, problem.NoOwner, l.Instance, fmt.Sprintf("%s: only %s may hold it, and %s rules out %s", text, who,
+		in.Standby, strings.Join(names, ", ")), todo)
+	if p.Cause.Director = l.LastOwner; l.LastOwner == "" {
+		p.Cause = Cause{Subject: in.Standby, Reasons: []problem.Reason{problem.PrimaryChanged}}
+	}
 }

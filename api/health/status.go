@@ -108,11 +108,13 @@ type VIPLine struct {
 	// "keepalived (pid 4) on d1": another program of a member's host owns it, and no member
 	Beside string `json:"beside,omitempty"`
 	// the director that was asked is cut off, and cannot know who owns it
-	Unseen bool        `json:"unseen,omitempty"`
-	Since  time.Time   `json:"since,omitzero"`
-	Next   []Candidate `json:"next"`
-	Reason string      `json:"reason,omitempty"` // of the owner's transition
-	Detail string      `json:"detail,omitempty"`
+	Unseen bool `json:"unseen,omitempty"`
+	// LastOwner is the member that sent the last adverts, if it does not answer and the others stand by.
+	LastOwner string      `json:"last_owner,omitempty"`
+	Since     time.Time   `json:"since,omitzero"`
+	Next      []Candidate `json:"next"`
+	Reason    string      `json:"reason,omitempty"` // of the owner's transition
+	Detail    string      `json:"detail,omitempty"`
 	// Cause, Because and From are those of clusterctl why, if the journals have the last move.
 	Cause   Cause  `json:"cause,omitzero"`
 	Because string `json:"because,omitempty"`

@@ -32,7 +32,7 @@ func (c claim) mayHaveSuccessor() bool {
 	now := c.by.Status.Time
 	return c.in.State == "FAULT" && (now.Sub(c.in.Since) < recent || slices.ContainsFunc(c.by.Status.Heard,
 		func(h node.HeardRouter) bool {
-			return h.VRID == c.in.VRID && !c.by.Sends(h.Address) && now.Sub(h.Last) < recent
+			return h.VRID == c.in.VRID && !c.by.Sends(h.Address) && !h.Silent && now.Sub(h.Last) < recent
 		}))
 }
 
@@ -57,6 +57,7 @@ func (s *Status) mergeVIPs(reports []Report) {
 	}
 	for _, name := range names {
 		line := vipLine(name, claims[name], reports)
+		line.LastOwner = lastOwner(line, claims[name], reports)
 		line.Peer = line.Peer || s.Standalone != "" && line.OfStranger()
 		line.Unseen = len(line.Owners) == 0 && silent > 0 && s.ownFault(reports) != "" ||
 			s.Standalone != "" && claims[name][0].mayHaveSuccessor() ||

@@ -22,9 +22,13 @@ func Why(ctx context.Context, c *api.Client, name string, since time.Time, befor
 	*api.Events, error) {
 	vip, _ := netip.ParseAddr(name)
 	mayBeRouted, standalone := false, false
+	var grouped []string // the instances of the sync group with that name
 	if own, err := c.Node(ctx); err == nil {
 		mayBeRouted, standalone = own.BGP != nil || own.Store.Self.Witness, own.Standalone != ""
 		for _, i := range own.Instances {
+			if i.Group != "" && i.Group == name {
+				grouped = append(grouped, i.Name)
+			}
 			if slices.ContainsFunc(i.VIPs, func(v string) bool {
 				a, ok := health.VIPAddr(v)
 				return v == name || ok && a.String() == name
@@ -42,6 +46,13 @@ func Why(ctx context.Context, c *api.Client, name string, since time.Time, befor
 	if err == nil {
 		s.Standalone = standalone
 	}
+	var st *health.Status
+	if len(es.Silent) > 0 { // only a director that is silent can have lost a VIP without logging it
+		st, _ = health.Of(ctx, c) // the journals alone still tell a story
+	}
+	if silent := silentOwner(st, es, append(grouped, name)); silent != nil {
+		s, err, name = silent, nil, silent.Transition.Instance
+	}
 	if name == "" && err != nil { // no failover: explain the route that changed last
 		for _, e := range es.Entries {
 			if e.Event.Subject() == "route" {
@@ -50,15 +61,17 @@ func Why(ctx context.Context, c *api.Client, name string, since time.Time, befor
 		}
 	}
 	if mayBeRouted && vip.IsValid() {
-		st, err := health.Of(ctx, c)
-		if err != nil {
-			return nil, es, err
+		if st == nil {
+			var err error
+			if st, err = health.Of(ctx, c); err != nil {
+				return nil, es, err
+			}
 		}
 		if l, ok := st.Route(vip); ok {
 			return why.ExplainRoute(s, es, l), es, nil
 		}
 	}
-	switch p := unowned(ctx, c, name, es); {
+	switch p := unowned(st, name, es); {
 	case p == nil:
 	case err != nil:
 		return nil, es, api.Errorf(api.CodeNotFound, "no takeover yet. %s", p.Text).WithHint("%s", p.Todo)
@@ -73,14 +86,23 @@ func Why(ctx context.Context, c *api.Client, name string, since time.Time, befor
 	return s, es, err
 }
 
-// unowned returns the problem that an instance, or any if name is empty, has no owner. Only a director that
-// is silent can have lost a VIP without logging it.
-func unowned(ctx context.Context, c *api.Client, name string, es *api.Events) *health.Problem {
-	if len(es.Silent) == 0 {
+// silentOwner explains the first of some instances whose last owner does not answer. The name "" matches any
+// instance without an owner. st may be nil.
+func silentOwner(st *health.Status, es *api.Events, names []string) *why.Story {
+	if st == nil {
 		return nil
 	}
-	st, err := health.Of(ctx, c)
-	if err != nil {
+	for _, l := range st.VIPs {
+		if l.LastOwner != "" && (slices.Contains(names, l.Instance) || names[0] == "" && !l.Unseen) {
+			return why.ExplainSilentOwner(es, l)
+		}
+	}
+	return nil
+}
+
+// unowned returns the problem that an instance, or any if name is empty, has no owner while a director is silent.
+func unowned(st *health.Status, name string, es *api.Events) *health.Problem {
+	if st == nil || len(es.Silent) == 0 {
 		return nil
 	}
 	for _, p := range st.Problems {

@@ -30,4 +30,6 @@ func ExplainRoute(s *Story, ev *api.Events, l health.RouteLine) *Story {
 }
 
 // OnlyRoutes reports whether the story has no failover or service failure to explain.
-func (s *Story) OnlyRoutes() bool { return s.Route != nil && s.Transition.Event.Subject() != "vrrp" }
+func (s *Story) OnlyRoutes() bool {
+	return s.Route != nil && s.Transition.Event.Subject() != "vrrp" && s.LastOwner == ""
+}

@@ -35,9 +35,12 @@ type Story struct {
 	// what it did not come of, by the journals of both owners
 	RuledOut []string `json:"ruled_out,omitempty"`
 	// Now says that the VIP has no owner at present, which no journal may have recorded yet.
-	Now    string   `json:"now,omitempty"`
-	Unseen []string `json:"unseen,omitempty"` // what could not be looked at
-	Silent int      `json:"silent,omitempty"` // so many directors have not answered
+	Now string `json:"now,omitempty"`
+	// LastOwner is set if the last move is only in the journal of this director, which does not answer. Transition
+	// then has nothing but the instance. See [ExplainSilentOwner].
+	LastOwner string   `json:"last_owner,omitempty"`
+	Unseen    []string `json:"unseen,omitempty"` // what could not be looked at
+	Silent    int      `json:"silent,omitempty"` // so many directors have not answered
 	// Standalone says that the director belongs to no cluster, so its journal was the only one.
 	Standalone bool `json:"standalone,omitempty"`
 	// Undone is the move before, if this one has only brought the address back.
@@ -97,8 +100,12 @@ func Annotate(st *health.Status, ev *api.Events) {
 	}
 	for k := range st.VIPs {
 		l := &st.VIPs[k]
+		if s := ExplainSilentOwner(ev, *l); s != nil {
+			l.Cause, l.Because, l.From = s.Cause, s.Because, s.From
+			continue
+		}
 		s := stories[l.Instance]
-		if s == nil || l.Reason == "added" || len(l.Owners) > 1 {
+		if s == nil || l.Reason == "added" || len(l.Owners) > 1 || missedTakeover(ev, s.Transition) {
 			continue
 		}
 		// A journal may lag behind the status, or have lost the move.
@@ -187,6 +194,7 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 		}
 	}
 	p.conclude(s, start, left, former, unknown)
+	p.passesAgain(s)
 	if t.To == "MASTER" && left != nil && !GaveWay(*left) && heardOwner(t) == "" &&
 		(old == t.Node || len(ev.Silent) == 0 && t.Time.Sub(left.Time) > api.MoveSpan) {
 		what := "the VIP had no owner for"

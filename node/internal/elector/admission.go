@@ -129,6 +129,9 @@ func (e *Elector) recipient(key vridKey, p vrrp.Packet) *instance {
 func (i *instance) receive(e *Elector, p vrrp.Packet) {
 	awaited := i.awaitsLease(e)
 	i.rx.at, i.rx.from = e.now, p.Src
+	if r := e.routers.bySender[sender{i.key(), p.Src}]; r != nil {
+		r.received = e.now
+	}
 	if i.start.listening || awaited {
 		for _, m := range i.movesWith() { // there is a successor
 			m.evaluate(e)

@@ -2,6 +2,7 @@ package elector
 
 import (
 	"slices"
+	"time"
 
 	"quorate/vrrp"
 )
@@ -34,4 +35,33 @@ func (i *instance) standby() string {
 // standsBy reports whether only "primary" scripts keep the group in FAULT.
 func (g *group) standsBy() bool {
 	return !slices.ContainsFunc(g.members, func(i *instance) bool { return i.standby() == "" })
+}
+
+// minSilence keeps a short stall of this host from looking like the silence of a router with fast adverts.
+const minSilence = 2 * time.Second
+
+// standsByFor reports whether a router advertises the VRID of an instance that stands by.
+func (e *Elector) standsByFor(r *routerRow) bool {
+	i := e.index.byVRID[r.vridKey]
+	return i != nil && i.m.State() == vrrp.Fault && i.standby() != ""
+}
+
+// fellSilent reports whether a router that an instance stands by for has been silent for longer than any backup
+// would wait. That is unknown if a firewall keeps its adverts from the instance, because the monitor reports
+// only every HeardEvery.
+func (e *Elector) fellSilent(r *routerRow, now time.Duration) bool {
+	limit := max(4*r.Interval, minSilence)
+	return r.known && now-max(r.last, r.received) > limit && r.last-r.received < limit && e.standsByFor(r)
+}
+
+// StandbyOwners identifies the routers that instances stand by for, except those that fell silent. Such an
+// instance has no timer, so the driver polls this to know when the Census is out of date. Equal results mean
+// no change.
+func (e *Elector) StandbyOwners(now time.Duration) (list []string) {
+	for _, r := range e.routers.rows {
+		if e.standsByFor(r) && !e.fellSilent(r, now) {
+			list = append(list, e.index.byVRID[r.vridKey].cfg.Name+" "+r.src.String())
+		}
+	}
+	return list
 }

@@ -32,7 +32,9 @@ type HeardRouter struct {
 	Ours      bool          `json:"ours"`
 	Rejected  string        `json:"rejected,omitempty"` // why this director rejects its adverts
 	// Left says that its last advert had priority 0, so its VRID is free.
-	Left    bool          `json:"left,omitempty"`
+	Left bool `json:"left,omitempty"`
+	// Silent says that an instance that stands by received its adverts, and that they have stopped.
+	Silent  bool          `json:"silent,omitempty"`
 	First   time.Time     `json:"first"` // stamped by the driver from FirstAt
 	Last    time.Time     `json:"last"`
 	FirstAt time.Duration `json:"-"`
@@ -71,7 +73,8 @@ type routerRow struct {
 	event.Heard
 	packets     uint64
 	first, last time.Duration
-	known       bool // a Heard arrived, so the MAC address is known
+	received    time.Duration // its last advert that reached the instance
+	known       bool          // a Heard arrived, so the MAC address is known
 	reject      vrrp.RejectReason
 	rejected    string // for people
 	rejectedAt  time.Duration
@@ -337,6 +340,7 @@ func (e *Elector) Census(now time.Duration) []HeardRouter {
 			Interval: r.Interval, Auth: r.Auth.String(), VIPs: []string{}, Packets: r.packets,
 			Ours:    e.index.byVRID[r.vridKey] != nil,
 			Left:    r.left(now),
+			Silent:  e.fellSilent(r, now),
 			FirstAt: r.first, LastAt: r.last}
 		if i := e.index.byVRID[r.vridKey]; i != nil && i.rx.from == r.src {
 			h.LastAt = max(r.last, i.rx.at) // the monitor reports only every HeardEvery

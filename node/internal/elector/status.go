@@ -87,7 +87,9 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		s.OwnPriority = int(vrrp.Evaluate(uint8(s.Base), i.own.tracks).Priority)
 	}
 	if i.m.State() == vrrp.Fault { // the fault that began it may have ended
-		s.Standby = i.standby()
+		if s.Standby = i.standby(); s.Standby != "" && i.rx.at > i.last.at {
+			s.LastSender = i.rx.from
+		}
 		if f := i.m.Faults(); len(f) > 0 {
 			s.Reason, s.Detail = f[0].Reason.String(), f[0].Detail
 		}
@@ -162,6 +164,8 @@ type InstanceStatus struct {
 	// Standby is the "primary" script that alone keeps the instance in FAULT, which is then normal. Such scripts
 	// never count in Lowered and Failing.
 	Standby string `json:"standby,omitempty"`
+	// LastSender is the source of the last advert that arrived during this standby, however long ago.
+	LastSender netip.Addr `json:"last_sender,omitzero"`
 	// Failing names the trackers that cause FAULT or lower the priority, even during a drain.
 	Failing []string        `json:"failing,omitempty"`
 	Down    string          `json:"down,omitempty"`  // in FAULT, an interface of the instance that is down

@@ -1,6 +1,7 @@
 package statuscmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -83,6 +84,12 @@ func showAll(w io.Writer, s *why.Story, rows int) {
 func showTransition(w io.Writer, s *why.Story, rows int) {
 	t := s.Transition
 	at := t.Time.UTC().Format("2006-01-02 15:04:05.000 UTC")
+	if s.LastOwner != "" {
+		now := cmp.Or(s.Now, t.Instance+" was last owned by "+s.LastOwner+", which does not answer")
+		console.Say(w, "%s\nbecause     %s\n", console.Clean(now), console.Clean(s.Because))
+		showEvidence(w, s, rows)
+		return
+	}
 	if s.Now != "" {
 		console.Say(w, "%s\nThe last recorded change:\n", console.Clean(s.Now))
 	}

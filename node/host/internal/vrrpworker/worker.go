@@ -45,14 +45,15 @@ type Config struct {
 
 // worker implements loop.Handler.
 type worker struct {
-	cfg          Config
-	loop         *loop.Loop
-	report       *report.Reporter
-	machine      *node.Elector
-	waited       func(now time.Duration) bool // machine.Waited, except in tests
-	wallOffset   time.Duration                // from the monotonic to the wall clock, as last given to the machine
-	suspended    string                       // as last given to the machine
-	ownerChanges uint64                       // as of the last status
+	cfg           Config
+	loop          *loop.Loop
+	report        *report.Reporter
+	machine       *node.Elector
+	waited        func(now time.Duration) bool // machine.Waited, except in tests
+	wallOffset    time.Duration                // from the monotonic to the wall clock, as last given to the machine
+	suspended     string                       // as last given to the machine
+	ownerChanges  uint64                       // as of the last status
+	standbyOwners []string                     // at the last housekeeping
 
 	ifaces       map[string]*iface
 	links        *rtnetlink.Links
@@ -343,6 +344,10 @@ func (w *worker) Housekeep() {
 	w.sync.Housekeep()
 	w.checkSysctls()
 	w.judgeStoppers()
+	if list := w.machine.StandbyOwners(clock.Instant()); !slices.Equal(list, w.standbyOwners) {
+		w.standbyOwners = list
+		w.loop.StatusChanged()
+	}
 	if len(w.vmacs.failed) > 0 {
 		w.install.VMACs(w.vmacs.list)
 	}
