@@ -100,7 +100,7 @@ func TestServerPanels(t *testing.T) {
 		{api.Operator, "/servers?of=gone", "has no service gone", "<table"},
 		{api.Anybody, "/traffic?service=tcp+10.0.0.100:80", "/login", "connections"},
 		{api.Operator, "/do?verb=drain&arg=d1", warning, "stay on that director"},
-		{api.Operator, "/do?verb=failover&arg=VI_1", warning + ". A manual failover overrides", "■"},
+		{api.Operator, "/do?verb=failover&arg=VI_1", warning + ". The failover overrides this", "■"},
 	} {
 		body := get(f.serve(t, c.role), c.path).Body.String()
 		if !strings.Contains(body, c.want) || strings.Contains(body, c.unwanted) {

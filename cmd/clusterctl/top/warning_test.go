@@ -39,7 +39,7 @@ func TestFailoverWarnsOfFailingTracker(t *testing.T) {
 	m.Update(preview())
 	screen := strings.Join(m.screen(), "\n")
 	if !strings.Contains(screen, "warning: VI_1 has a failing tracker on d2: app exit 1") ||
-		!strings.Contains(screen, "stay on that director") || strings.Contains(screen, "\x1b") {
+		!strings.Contains(screen, "still yields to a") || strings.Contains(screen, "\x1b") {
 		t.Errorf("%q", screen)
 	}
 }
