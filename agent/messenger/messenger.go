@@ -143,12 +143,16 @@ func (m *Messenger) Run(ctx context.Context) {
 	m.inherit(before)
 	m.leave = func() {}
 	defer func() { m.leave() }()
+	repeat, repeats := planRepeats(path)
 	go m.watchRole(ctx)
 	alarm := time.NewTimer(time.Hour)
 	defer alarm.Stop()
 	for {
 		select {
 		case <-ctx.Done():
+			if m.nextSave != nil {
+				m.save(m.record())
+			}
 			return
 		case v := <-m.input:
 			m.take(ctx, v)
@@ -161,6 +165,11 @@ func (m *Messenger) Run(ctx context.Context) {
 		case <-m.nextSave:
 			m.nextSave = nil
 			m.save(m.record())
+		case <-repeat:
+			m.share()
+			if repeats--; repeats > 0 {
+				repeat = time.After(repeatEvery)
+			}
 		case <-m.nextPiece:
 			m.publishPiece()
 		case <-alarm.C:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -134,6 +135,23 @@ func (m *Messenger) share() {
 	m.shared = m.shared[n:]
 	m.unshared = len(m.shared)
 	m.nextPiece = time.After(pieceEvery)
+}
+
+// A restarted director publishes its record a few times, while the others reconnect. In a rolling upgrade they
+// may have restarted too, before they had saved its last change. An old record is not published, because it may
+// list alerts that the others have resolved and forgotten.
+const (
+	repeatEvery  = 2 * time.Second
+	repeatCount  = 4
+	repeatWithin = time.Minute // of the last change
+)
+
+// planRepeats returns the timer of the first repetition, or nil, and their number.
+func planRepeats(path string) (<-chan time.Time, int) {
+	if st, err := os.Stat(path); err != nil || time.Since(st.ModTime()) > repeatWithin {
+		return nil, 0
+	}
+	return time.After(repeatEvery), repeatCount
 }
 
 // publishPiece publishes the next piece of a large record.
