@@ -146,9 +146,13 @@ func (s *session) Push(c scenario.Push) error {
 		}
 		s.watch.look(s)
 	})
+	text, err := withScripts(c.Text, s.makeScripts)
+	if err != nil {
+		return err
+	}
 	p.file = filepath.Join(s.p.Dir, p.id+".conf")
 	for _, h := range s.members {
-		if err := h.Write(p.file, []byte(c.Text+"\n"), 0o644); err != nil {
+		if err := h.Write(p.file, []byte(text+"\n"), 0o644); err != nil {
 			return err
 		}
 	}

@@ -68,8 +68,8 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		if a.Once {
 			return `"push once" needs --backend sim: real daemons cannot be interrupted at an exact point of a push`
 		}
-		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {
-			return "pushing a configuration with vrrp_script or track_file needs --backend sim"
+		if strings.Contains(a.Text, "track_file") || primaryLine.MatchString(a.Text) {
+			return `pushing a configuration with track_file or "primary" needs --backend sim`
 		}
 	case scenario.Move:
 		if !s.cluster {

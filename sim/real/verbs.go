@@ -262,14 +262,31 @@ func (h *host) configure(text string) error {
 		s.addVIPs(c)
 		s.watch.look(s)
 	})
-	text = checkBlock.ReplaceAllString(text, "${1}script -\n")
-	if text, err = substitute(text, scriptLine, h.makeScript); err != nil {
+	if text, err = withScripts(text, h.makeScript); err != nil {
 		return err
 	}
 	if text, err = substitute(text, fileLine, h.makeTrackFile); err != nil {
 		return err
 	}
 	return h.Write(h.confPath(), []byte(text+"\n"), 0o644)
+}
+
+// primaryLine finds the flag of a script whose usual result depends on the director.
+var primaryLine = regexp.MustCompile(`(?m)^\s*primary\b`)
+
+// withScripts makes each vrrp_script run the program that create returns for its name.
+func withScripts(text string, create func(name string) (string, error)) (string, error) {
+	return substitute(checkBlock.ReplaceAllString(text, "${1}script -\n"), scriptLine, create)
+}
+
+// makeScripts writes a script's program on every member, and returns a path that each expands to its own.
+func (s *session) makeScripts(name string) (string, error) {
+	for _, h := range s.members {
+		if _, err := h.makeScript(name); err != nil {
+			return "", err
+		}
+	}
+	return filepath.Join(s.p.Dir, "${_INSTANCE}-"+name+".sh"), nil
 }
 
 // substitute replaces the path in each matching block by the one that create returns for the block's
