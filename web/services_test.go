@@ -99,7 +99,7 @@ func TestServerPanels(t *testing.T) {
 		{api.Operator, "/server" + of + "&name=10.9.9.9:80", "has no real server 10.9.9.9:80", "do?"},
 		{api.Operator, "/servers?of=gone", "has no service gone", "<table"},
 		{api.Anybody, "/traffic?service=tcp+10.0.0.100:80", "/login", "connections"},
-		{api.Operator, "/do?verb=drain&arg=d1", warning, "stay on that director"},
+		{api.Operator, "/do?verb=drain&arg=d1", warning, "overrides this"},
 		{api.Operator, "/do?verb=failover&arg=VI_1", warning + ". The failover overrides this", "■"},
 	} {
 		body := get(f.serve(t, c.role), c.path).Body.String()
