@@ -191,6 +191,14 @@ func (c *Config) MarksPrimary(script string) bool {
 	return slices.ContainsFunc(c.Scripts, func(s *Script) bool { return s.Name == script && s.Primary.V })
 }
 
+// Question identifies what the script runs or checks, regardless of its timers and weight.
+func (s *Script) Question() string {
+	if s.Check != nil {
+		return s.Check.Question()
+	}
+	return strings.Join(s.Command.Argv, "\x00")
+}
+
 // Describe returns the script's command line, or the kind and target of its built-in check.
 func (s *Script) Describe() string {
 	switch k := s.Check; {

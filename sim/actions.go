@@ -115,7 +115,7 @@ func (d *daemon) runScript(p *process, a node.RunScript) {
 		if d.proc != p {
 			return // the process that wanted to know is gone
 		}
-		res := node.ScriptResult{Script: a.Script, ExitCode: d.exitCode(a.Script)}
+		res := node.ScriptResult{Script: a.Script, ExitCode: d.exitCode(a.Script), Question: a.Question}
 		if res.ExitCode != 0 && a.Check != nil {
 			res.Detail = (&config.Script{Check: a.Check}).Describe() + ": failed"
 		} else if res.ExitCode != 0 {

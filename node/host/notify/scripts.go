@@ -139,6 +139,7 @@ func (s *Scripts) Track(a node.RunScript) {
 	s.wg.Go(func() {
 		defer stop()
 		r := s.trackOnce(ctx, a, id)
+		r.Question = a.Question
 		s.mu.Lock()
 		current := s.tracks[a.Script] == t
 		if current {

@@ -145,8 +145,10 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.Looped:
 		e.looped(ev)
 	case event.ScriptResult:
-		e.scriptResult(ev)
-		e.noteVerdict(ev)
+		if !e.replaced(ev) {
+			e.scriptResult(ev)
+			e.noteVerdict(ev)
+		}
 	case event.ScriptVerdicts:
 		e.verdicts = verdicts{list: slices.Clone(ev.List), recovered: true}
 	case event.FileNumber:

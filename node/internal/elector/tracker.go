@@ -122,10 +122,7 @@ func (e *Elector) configureTrackers(c *config.Config) {
 	}
 	resumes := e.resumesScripts()
 	for _, s := range c.Scripts {
-		t := &tracker{weight: s.Weight.V, reverse: s.Reverse, same: s.Command.Argv, script: s}
-		if s.Check != nil {
-			t.same = s.Check.Question()
-		}
+		t := &tracker{weight: s.Weight.V, reverse: s.Reverse, same: s.Question(), script: s}
 		add(vrrp.TrackerConfig{Kind: vrrp.TrackScript, Name: s.Name, Rise: s.Rise.V, Fall: s.Fall.V,
 			InitFail: s.InitFail && !resumes, Role: s.Primary.V}, t)
 		if good, known := e.recovered.Scripts[s.Name]; known && resumes && t.Tracker != nil {
@@ -215,7 +212,9 @@ func (t *tracker) tick(e *Elector) {
 	}
 	t.running = true
 	t.due = e.now + interval // from start to start; a run still going at that instant delays the next
-	e.emit(event.RunScript{Script: t.script.Name, Command: t.script.Command, Check: t.script.Check, Timeout: timeout})
+	question, _ := t.same.(string)
+	e.emit(event.RunScript{Script: t.script.Name, Command: t.script.Command, Check: t.script.Check,
+		Timeout: timeout, Question: question})
 }
 
 // tracked applies a result to a tracker.
@@ -224,6 +223,12 @@ func (e *Elector) tracked(kind vrrp.TrackKind, name string, take func(*tracker) 
 		e.causes.First, t.judged = !t.judged, true
 		t.changed(e)
 	}
+}
+
+// replaced reports whether a result is from a script that a reload has changed since the run began.
+func (e *Elector) replaced(ev event.ScriptResult) bool {
+	t := e.tracker(vrrp.TrackScript, ev.Script)
+	return t != nil && ev.Question != "" && t.same != ev.Question
 }
 
 func (e *Elector) scriptResult(ev event.ScriptResult) {

@@ -18,6 +18,8 @@ type ScriptResult struct {
 	Refusal  checker.Refusal // if Disabled
 	// Skipped means that this host could not attempt a built-in check, for example without a free socket.
 	Skipped bool
+	// Question is that of the RunScript. If it is empty, the result counts for whatever script has that name.
+	Question string
 }
 
 // ScriptOutcome describes how a script ended.
@@ -55,6 +57,8 @@ type RunScript struct {
 	Command config.Command
 	Check   *config.Check // a built-in check, instead of Command
 	Timeout time.Duration
+	// Question is config.Script.Question. It tells this run from one of a script that a reload has replaced.
+	Question string
 }
 
 // WatchTrackers lists everything that is tracked from now on. The driver answers with FileNumber,
