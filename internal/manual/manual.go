@@ -90,6 +90,10 @@ var variable = []struct {
 	{regexp.MustCompile(`\bpid \d+`), "pid N"},
 	{regexp.MustCompile(`(\d+\.\d+\.\d+\.\d+):[3-6]\d{4}\b`), "$1:PORT"},
 	{regexp.MustCompile(`\b(master-down|preempt|priority-zero|order): .*`), "REASON"}, // of an election
+	// Directors apply the first generation in any order. If the best one is late by more than VRRP's skew time,
+	// it gets the VIP by preemption.
+	{regexp.MustCompile(`(?m)(  d\d): (generation 1 was applied, and the VIP had no owner|it preempted the owner: .*)$`),
+		"$1: FIRST ELECTION"},
 	{regexp.MustCompile(` {2,}`), "  "},
 	{regexp.MustCompile(`(?m)^(\S+  d\d)  \d+(  \d+  \d+  d\d)`), "$1  EPOCH$2"},   // of sync status: an owner may have been late
 	{regexp.MustCompile(`((?:Route|Masq|Tunnel)  \d+  \d+)  \d+`), "$1  INACTIVE"}, // the backups' probes come and go
