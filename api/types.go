@@ -143,6 +143,8 @@ type CheckRequest struct {
 	Message string `json:"message,omitempty"`
 	// ForceVRID makes a warning of a virtual_router_id that a stranger uses.
 	ForceVRID bool `json:"force_vrid,omitempty"`
+	// Try names "primary" scripts that the director runs once, if it stages the configuration.
+	Try []string `json:"try,omitempty"`
 }
 
 // CheckResult is one director's opinion of a configuration, including what only it can know: its
@@ -155,6 +157,8 @@ type CheckResult struct {
 	// Scripts has the SHA-256 of the script files that its policy allows, by path and then by an ID of the
 	// command that runs the file. Earlier releases send none.
 	Scripts map[string]map[string]string `json:"scripts,omitempty"`
+	// Tried has the results for CheckRequest.Try. It lacks scripts that gave none in time.
+	Tried []node.TrackerStatus `json:"tried,omitempty"`
 }
 
 // PushRequest is the body of POST /api/v1/push.

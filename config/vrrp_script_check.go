@@ -191,6 +191,16 @@ func (c *Config) MarksPrimary(script string) bool {
 	return slices.ContainsFunc(c.Scripts, func(s *Script) bool { return s.Name == script && s.Primary.V })
 }
 
+// Primaries returns the scripts with "primary" that something tracks.
+func (c *Config) Primaries() (list []*Script) {
+	for _, s := range c.Scripts {
+		if s.Primary.V && slices.ContainsFunc(c.ScriptTracks(), func(t Track) bool { return t.Name == s.Name }) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
 // Question identifies what the script runs or checks, regardless of its timers and weight.
 func (s *Script) Question() string {
 	if s.Check != nil {

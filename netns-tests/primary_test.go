@@ -30,13 +30,15 @@ func newPair(t *testing.T) *pgSite {
 }
 
 // mockPatroni answers the two paths of examples/patroni.conf on a host, and returns the switch for its role.
+// The path /once passes one time on the primary.
 func (w *world) mockPatroni(host string, primary bool) *atomic.Bool {
-	role := new(atomic.Bool)
+	role, asked := new(atomic.Bool), new(atomic.Bool)
 	role.Store(primary)
 	ln, err := w.lab.Host(host).Listen("tcp", "127.0.0.1:8008")
 	w.check(err)
 	server := &http.Server{Handler: http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/read-only" && (r.URL.Path != "/primary" || !role.Load()) {
+		leads := role.Load() && (r.URL.Path == "/primary" || r.URL.Path == "/once" && !asked.Swap(true))
+		if r.URL.Path != "/read-only" && !leads {
 			out.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})}
@@ -85,8 +87,16 @@ func TestPrimary(t *testing.T) {
 	s.sh("d1", "! clusterctl doctor | grep -e vrrp.fault -e vrrp.priority")
 
 	s.fails("d1", "clusterctl failover PRIMARY --yes", "the database decides", "patronictl switchover")
-	s.fails("d1", "clusterctl push "+s.write("typo.conf", strings.Replace(conf, "/primary", "/primry", 1)),
-		"leader marks no primary", "503")
+
+	// A wrong check is refused before it can move the VIP. One that fails only later is rolled back.
+	push := func(path string) string {
+		return "clusterctl push " + s.write("wrong.conf", strings.Replace(conf, "/primary", path, 1))
+	}
+	stayed := s.watchVIP("d2", []string{"d1", "d2"})
+	s.fails("d1", push("/primry"), "leader marks no primary", "503", "nothing was changed")
+	s.fails("d1", push("/read-only"), "leader marks more than one primary", "nothing was changed")
+	stayed()
+	s.fails("d1", push("/once"), "was rolled back", "leader marks no primary", "503")
 	s.settled("d2", "d1")
 
 	d2.Store(false)

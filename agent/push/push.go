@@ -189,6 +189,7 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 			ForceVRID: p.req.ForceVRID}
 		if a.Number > 0 {
 			req.Stage, req.Author, req.Message = a.Number, p.gen.Author, p.gen.Message
+			req.Try = p.changedPrimaries()
 		}
 		members := slices.DeleteFunc(slices.Clone(p.runners()),
 			func(m cluster.Member) bool { return !slices.Contains(a.Members, m.Name) })
@@ -207,6 +208,9 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 				"%s cannot be the canary: it is unreachable or its disk is full",
 				p.req.Canary).
 				WithHint("nothing was changed")
+		}
+		if ev.Err == nil {
+			ev.Err = p.checkPrimaries(ctx)
 		}
 		if ev.Err == nil {
 			ev.Settle, ev.Together, ev.Err = p.compare()

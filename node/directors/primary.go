@@ -110,3 +110,17 @@ func worsePrimaries(was, is []Health, n int64) (out []Regression) {
 	}
 	return out
 }
+
+// TriedPrimaries lists the regressions that a push would cause, from one run of its changed "primary" scripts on
+// each director. A director without a result may be the primary.
+func TriedPrimaries(now []Health, tried map[string][]node.TrackerStatus) []Regression {
+	const next = 1 // any generation
+	then := slices.Clone(now)
+	for k := range then {
+		then[k].Trackers = slices.Clone(tried[then[k].Director])
+		for i := range then[k].Trackers {
+			then[k].Trackers[i].FailsSince = next
+		}
+	}
+	return worsePrimaries(now, then, next)
+}

@@ -51,6 +51,29 @@ func TestPrimaryRegressions(t *testing.T) {
 	}
 }
 
+func TestTriedPrimaries(t *testing.T) {
+	for _, c := range []struct{ name, now, tried, want string }{
+		{"the changed check agrees", "Pr", "Pr", ""},
+		{"it passes nowhere", "Pr", "rr", "primary.none"},
+		{"it passes everywhere", "Pr", "PP", "primary.several"},
+		{"a new check passes nowhere", "--", "rr", "primary.none"},
+		{"the primary gave no result", "Pr", "-r", ""},
+		{"the push replaces a wrong check while the database is down", "rr", "rr", ""},
+	} {
+		tried := map[string][]node.TrackerStatus{}
+		for _, h := range roles(c.tried) {
+			tried[h.Director] = h.Trackers
+		}
+		var got []string
+		for _, r := range TriedPrimaries(roles(c.now), tried) {
+			got = append(got, string(r.Key.Code))
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: %v, want %q", c.name, got, c.want)
+		}
+	}
+}
+
 func TestMovesOfPrimary(t *testing.T) {
 	d := All{List: []One{
 		{Name: "d1", Instances: []node.InstanceStatus{{Name: "DB", State: "MASTER", Follows: "leader", Priority: 100},

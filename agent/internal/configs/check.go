@@ -98,7 +98,9 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 	}
 	diags = append(diags, s.checkLocal(req)...)
 	diags.Sort()
+	res := &api.CheckResult{Node: name, Diagnostics: diags}
 	if req.Stage > 0 && !diags.HasErrors() {
+		res.Tried = s.Workers.Try(cfg, req.Try)
 		g := cluster.Generation{Number: req.Stage, ID: "staged", Author: req.Author, Time: s.Self.Now().UTC(),
 			Message: api.OneLine(req.Message, rules.MaxMessage), Main: req.Main, Files: req.Files}
 		g.Recall(req.Known)
@@ -109,7 +111,6 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 			s.Follower.Step(rollout.Offered{Generation: g})
 		}
 	}
-	res := &api.CheckResult{Node: name, Diagnostics: diags}
 	if cfg != nil {
 		res.Addresses, res.Scripts = push.OwnAddresses(cfg, ifs), scripts
 	}

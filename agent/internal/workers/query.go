@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/api"
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/node"
 	"quorate/node/host"
 	"quorate/node/host/judge"
 	"quorate/node/host/netns"
@@ -101,4 +103,21 @@ func (s *Set) Digests(cfg *config.Config) (sums map[string]map[string]string) {
 		return nil // Lacking reports that
 	}
 	return sums
+}
+
+// Try has a worker run the named "primary" scripts of cfg once. It returns the results that it gets in time.
+func (s *Set) Try(cfg *config.Config, names []string) (results []node.TrackerStatus) {
+	errands := judge.Errands{Global: cfg.Global}
+	for _, sc := range cfg.Primaries() {
+		if slices.Contains(names, sc.Name) {
+			errands.Try = append(errands.Try, sc)
+		}
+	}
+	if len(errands.Try) == 0 {
+		return nil
+	}
+	if q, err := judge.Question(errands); err != nil || s.askRoot(context.Background(), q, &results) != nil {
+		return nil // the rollback still guards the push
+	}
+	return results
 }

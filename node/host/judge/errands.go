@@ -30,18 +30,22 @@ type Errands struct {
 	Tracked    []*config.Script
 	// Digests asks for the answer of Digests instead of that of Lacking.
 	Digests bool `json:",omitempty"`
+	// Try asks instead for one run of each of these scripts. The answer is a list of node.TrackerStatus.
+	Try []*config.Script `json:",omitempty"`
 }
 
 // ErrandsOf gathers those of a configuration.
 func ErrandsOf(cfg *config.Config) Errands {
 	return Errands{cfg.Global, cfg.Programs(), cfg.TrackFiles, cfg.SSL, cfg.KeyFiles(), cfg.UsedSSL() != nil,
-		cfg.TrackedScripts(), false}
+		cfg.TrackedScripts(), false, nil}
 }
 
 // Check refuses what no configuration has.
 func (e *Errands) Check() error {
 	if slices.ContainsFunc(e.Programs, func(p config.Program) bool { return len(p.Argv) == 0 }) ||
 		slices.Contains(e.TrackFiles, nil) ||
+		slices.ContainsFunc(e.Try,
+			func(s *config.Script) bool { return s == nil || s.Check == nil && len(s.Command.Argv) == 0 }) ||
 		slices.ContainsFunc(e.Tracked, func(s *config.Script) bool { return s == nil || len(s.Command.Argv) == 0 }) {
 		return errors.New("internal error: a query between workers contains an empty program or file name")
 	}

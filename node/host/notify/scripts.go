@@ -152,6 +152,14 @@ func (s *Scripts) Track(a node.RunScript) {
 	})
 }
 
+// Once runs a vrrp_script to its end, independently of the runs of Track.
+func (s *Scripts) Once(ctx context.Context, a node.RunScript) node.ScriptResult {
+	s.mu.Lock()
+	id := s.id
+	s.mu.Unlock()
+	return s.trackOnce(ctx, a, id)
+}
+
 func (s *Scripts) trackOnce(ctx context.Context, a node.RunScript, id spawn.Identity) node.ScriptResult {
 	if a.Check != nil {
 		return s.checkOnce(ctx, a)

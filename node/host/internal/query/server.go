@@ -146,6 +146,9 @@ func (s *Server) aboutHost(q control.Question) (any, error) {
 	if err := e.Check(); err != nil {
 		return nil, err
 	}
+	if len(e.Try) > 0 {
+		return s.try(e)
+	}
 	if e.Digests {
 		return judge.Digests(e, s.policy), nil
 	}
