@@ -447,13 +447,14 @@ func (i *instance) updateDue(e *Elector) {
 	if at, ok := i.m.Deadline(); ok {
 		due = min(due, at)
 	}
-	if i.other.until > e.now && i.hasLeftovers() {
-		due = min(due, i.other.until)
+	// These stay due until a tick has seen them, because another event may come between an instant and its tick.
+	if i.other.until > i.ticked && i.hasLeftovers() {
+		due = min(due, max(i.other.until, e.now))
 	}
-	if i.start.inheritUntil > e.now && !i.started {
+	if i.start.inheritUntil > i.ticked && !i.started {
 		due = min(due, i.start.inheritUntil)
 	}
-	if i.start.joinBy > e.now && !i.started {
+	if i.start.joinBy > i.ticked && !i.started {
 		due = min(due, i.start.joinBy)
 	}
 	if i.start.listening {

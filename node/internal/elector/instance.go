@@ -22,6 +22,7 @@ type instance struct {
 	group   *group // nil if it is in none
 	at      int    // its position in Elector.instances; -1 once it is removed
 	started bool
+	ticked  time.Duration // when its deadline last came
 
 	all    []config.Address // the addresses that it holds as MASTER
 	names  vmacNames
@@ -328,6 +329,7 @@ func (i *instance) stepped(e *Elector) {
 
 // tick runs what is due at the given instant.
 func (i *instance) tick(e *Elector, due time.Duration, advertsRead bool) {
+	i.ticked = e.now
 	i.endBoost(e)
 	i.extra(e)
 	i.runAudit(e)
