@@ -22,6 +22,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/config"
 	"quorate/internal/poll"
 	"quorate/internal/testenv"
 	"quorate/node/host/generations"
@@ -177,6 +178,7 @@ func TestStateFixtures(t *testing.T) {
 		// schema is the least version: 6 if generation 3 has more than 16 MiB, 7 if it has "flows off" in a service.
 		schema    int
 		variables bool
+		checks    bool // generation 3 has built-in checks, "primary" and an anycast route
 	}{
 		{commit: "506b534"},
 		{commit: "cdc031ae", tokens: true, rs: true},
@@ -189,6 +191,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "25d85773", tokens: true, rs: true, users: true},
 		{commit: "820346c2", tokens: true, rs: true, users: true, schema: 7},
 		{commit: "b31e7201", tokens: true, rs: true, users: true, schema: 7, variables: true},
+		{commit: "59830fb1", tokens: true, rs: true, users: true, schema: 7, variables: true, checks: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
@@ -232,6 +235,16 @@ func TestStateFixtures(t *testing.T) {
 				var got api.Variables
 				if err := json.Unmarshal(kv.Value, &got); err != nil || got["primary"] != "d1" {
 					t.Errorf("the variables are %s: %v", kv.Value, err)
+				}
+			}
+			if tc.checks {
+				g, err := ms[0].Generation(t.Context(), 3)
+				if err != nil {
+					t.Fatal(err)
+				}
+				c, found := config.Parse(g.Main, config.Files(g.Files), config.Options{ConfigID: "d1"})
+				if found.HasErrors() || len(c.Primaries()) != 1 || len(c.Cluster.RouteTracks()) != 1 {
+					t.Errorf("generation 3 has lost its checks: %v", found)
 				}
 			}
 			if tc.tokens {
