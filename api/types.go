@@ -143,7 +143,7 @@ type CheckRequest struct {
 	Message string `json:"message,omitempty"`
 	// ForceVRID makes a warning of a virtual_router_id that a stranger uses.
 	ForceVRID bool `json:"force_vrid,omitempty"`
-	// Try names "primary" scripts that the director runs once, if it stages the configuration.
+	// Try names "primary" scripts that the director runs once, unless it finds errors.
 	Try []string `json:"try,omitempty"`
 }
 

@@ -95,6 +95,7 @@ func TestPrimary(t *testing.T) {
 	stayed := s.watchVIP("d2", []string{"d1", "d2"})
 	s.fails("d1", push("/primry"), "leader marks no primary", "503", "nothing was changed")
 	s.fails("d1", push("/read-only"), "leader marks more than one primary", "nothing was changed")
+	s.fails("d1", push("/primry")+" --dry-run", "leader marks no primary")
 	stayed()
 	s.fails("d1", push("/once"), "was rolled back", "leader marks no primary", "503")
 	s.settled("d2", "d1")

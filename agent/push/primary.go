@@ -13,9 +13,9 @@ import (
 
 // changedPrimaries names the "primary" scripts that the push adds or changes on any director. They are tried
 // before the commit, because applying them on the replicas first would reveal nothing. A push that cannot be
-// rolled back, or that is itself a rollback, has none.
+// rolled back has none.
 func (p *push) changedPrimaries() (names []string) {
-	if p.m.Trial == nil || p.edit || p.req.Again != 0 || !slices.ContainsFunc(slices.Collect(maps.Values(p.configs)),
+	if p.m.Trial == nil || p.edit || !slices.ContainsFunc(slices.Collect(maps.Values(p.configs)),
 		func(c *config.Config) bool { return c != nil && len(c.Primaries()) > 0 }) {
 		return nil
 	}
@@ -38,15 +38,34 @@ func (p *push) changedPrimaries() (names []string) {
 	return slices.Compact(names)
 }
 
-// checkPrimaries refuses a push that the results of those scripts would roll back.
-func (p *push) checkPrimaries(ctx context.Context) error {
-	tried := map[string][]node.TrackerStatus{}
+// spares reports whether a script is not tried, because a dry run starts no program.
+func (p *push) spares(script string) bool {
+	return p.req.DryRun && slices.ContainsFunc(slices.Collect(maps.Values(p.configs)), func(c *config.Config) bool {
+		return c != nil && slices.ContainsFunc(c.Scripts,
+			func(s *config.Script) bool { return s.Name == script && s.Check == nil })
+	})
+}
+
+// results returns what each director that will run a script has answered.
+func (p *push) results(script string) map[string][]node.TrackerStatus {
+	out := map[string][]node.TrackerStatus{}
 	for _, o := range p.opinions {
-		if o.result != nil && len(o.result.Tried) > 0 {
-			tried[o.name] = o.result.Tried
+		if c := p.configs[o.name]; c == nil ||
+			!slices.ContainsFunc(c.Primaries(), func(s *config.Script) bool { return s.Name == script }) {
+			continue
+		}
+		if out[o.name] = nil; o.result != nil {
+			out[o.name] = o.result.Tried
 		}
 	}
-	if len(tried) == 0 {
+	return out
+}
+
+// checkPrimaries refuses a push whose changed "primary" scripts would take a VIP from the primary, and names those
+// that it could not verify.
+func (p *push) checkPrimaries(ctx context.Context) error {
+	changed := p.changedPrimaries()
+	if len(changed) == 0 {
 		return nil
 	}
 	var now []directors.Health
@@ -55,9 +74,18 @@ func (p *push) checkPrimaries(ctx context.Context) error {
 			now = append(now, healthOf(r, nil))
 		}
 	}
-	if worse := directors.TriedPrimaries(now, tried); len(worse) > 0 {
-		return api.Errorf(api.CodeInvalid, "with this file, vrrp_script %s", api.OneLine(worse[0].Text, 300)).
-			WithHint("nothing was changed; fix the check and push again. If the result is expected, add --watch 0")
+	for _, script := range changed {
+		wrong, doubt := directors.TriedPrimary(script, now, p.results(script), p.req.Again != 0)
+		if wrong != "" {
+			return api.Errorf(api.CodeInvalid, "with this file, vrrp_script %s", api.OneLine(wrong, 400)).
+				WithHint("nothing was changed; fix the check and push again. If the result is expected, add --watch 0")
+		}
+		if p.spares(script) {
+			doubt = "a dry run starts no script, so only the real push will test it"
+		}
+		if doubt != "" {
+			p.emit(api.PushEvent{Step: "trial", Detail: "the change to vrrp_script " + script + " is not verified: " + doubt})
+		}
 	}
 	return nil
 }

@@ -186,10 +186,9 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 		return rollout.Compared{Unchanged: err == nil && p.unchanged(), Err: err}
 	case rollout.Ask:
 		req := api.CheckRequest{Main: p.req.Main, Files: p.req.Files, Known: p.req.Known,
-			ForceVRID: p.req.ForceVRID}
+			ForceVRID: p.req.ForceVRID, Try: slices.DeleteFunc(p.changedPrimaries(), p.spares)}
 		if a.Number > 0 {
 			req.Stage, req.Author, req.Message = a.Number, p.gen.Author, p.gen.Message
-			req.Try = p.changedPrimaries()
 		}
 		members := slices.DeleteFunc(slices.Clone(p.runners()),
 			func(m cluster.Member) bool { return !slices.Contains(a.Members, m.Name) })

@@ -64,8 +64,14 @@ func (d All) checkPinned(instance, owner string) error {
 // broken reports whether an instance is in FAULT for another reason than its host's role.
 func broken(in node.InstanceStatus) bool { return in.State == vrrp.Fault.String() && in.Standby == "" }
 
+// failure is a script's status on a director where it fails.
+type failure struct {
+	director string
+	node.TrackerStatus
+}
+
 // results lists the directors on which a script passes, and its status on those where it fails.
-func results(all []Health, script string) (passing []string, failing []node.TrackerStatus) {
+func results(all []Health, script string) (passing []string, failing []failure) {
 	for _, h := range all {
 		for _, t := range h.Trackers {
 			switch {
@@ -73,7 +79,7 @@ func results(all []Health, script string) (passing []string, failing []node.Trac
 			case t.Health == vrrp.HealthGood.String():
 				passing = append(passing, h.Director)
 			case t.Health == vrrp.HealthBad.String():
-				failing = append(failing, t)
+				failing = append(failing, failure{h.Director, t})
 			}
 		}
 	}
@@ -99,28 +105,58 @@ func worsePrimaries(was, is []Health, n int64) (out []Regression) {
 		passing, failing := results(is, script)
 		switch {
 		case len(passing) > 1 && len(passed) <= 1:
-			out = append(out, regression(problem.SeveralPrimaries, script, "",
-				"%s marks more than one primary: %s", script, strings.Join(passing, " and ")))
+			out = append(out, regression(problem.SeveralPrimaries, script, "", "%s", severalPrimaries(script, passing)))
 		case len(passed) == 0 && len(failed) > 0: // there was no primary before either
 		case len(failing) > 0 && len(failing) == len(electing) &&
-			!slices.ContainsFunc(failing, func(t node.TrackerStatus) bool { return t.FailsSince != n }):
-			out = append(out, regression(problem.NoPrimary, script, "", "%s marks no primary: it fails on every "+
-				"director (%s)", script, failing[0].Detail))
+			!slices.ContainsFunc(failing, func(f failure) bool { return f.FailsSince != n }):
+			out = append(out, regression(problem.NoPrimary, script, "", "%s", noPrimary(script, passed, failing)))
 		}
 	}
 	return out
 }
 
-// TriedPrimaries lists the regressions that a push would cause, from one run of its changed "primary" scripts on
-// each director. A director without a result may be the primary.
-func TriedPrimaries(now []Health, tried map[string][]node.TrackerStatus) []Regression {
-	const next = 1 // any generation
-	then := slices.Clone(now)
-	for k := range then {
-		then[k].Trackers = slices.Clone(tried[then[k].Director])
-		for i := range then[k].Trackers {
-			then[k].Trackers[i].FailsSince = next
+// TriedPrimary judges a changed "primary" script by one run on each director, before it is pushed. wrong says how
+// it would misplace the VIP. Otherwise doubt says why that is not ruled out. Both are "" if it marks the primary.
+// tried lacks the directors that will not run the script. A rollback may disagree with the running script, which
+// it is meant to correct.
+func TriedPrimary(script string, now []Health, tried map[string][]node.TrackerStatus,
+	rollback bool) (wrong, doubt string) {
+	var then []Health
+	var unknown []string
+	for _, h := range now {
+		runs := slices.DeleteFunc(slices.Clone(tried[h.Director]),
+			func(t node.TrackerStatus) bool { return t.Name != script })
+		if _, asked := tried[h.Director]; asked && len(runs) == 0 {
+			unknown = append(unknown, h.Director)
 		}
+		then = append(then, Health{Director: h.Director, Trackers: runs})
 	}
-	return worsePrimaries(now, then, next)
+	passed, failed := results(now, script)
+	passing, failing := results(then, script)
+	switch {
+	case len(passing) > 1 && len(passed) <= 1:
+		return severalPrimaries(script, passing), ""
+	case len(passed) == 1 && len(passing) == 1 && passing[0] != passed[0] && !rollback:
+		return fmt.Sprintf("%s marks %s as the primary, but the running check marks %s", script, passing[0], passed[0]), ""
+	case len(passing) == 0 && len(passed) == 0 && len(failed) > 0:
+		return "", "there is no primary to test it on. When there is one again, check clusterctl status"
+	case len(passing) == 0 && len(failing) > 0 && len(unknown) == 0:
+		return noPrimary(script, passed, failing), ""
+	case len(unknown) > 0:
+		return "", "it gave no result in time on " + strings.Join(unknown, ", ") +
+			". If it is wrong, the VIP is down until the rollback"
+	case len(passing) > 1:
+		return "", "it passes on " + strings.Join(passing, " and ") + ", and the running check marks several too"
+	}
+	return "", ""
+}
+
+func severalPrimaries(script string, passing []string) string {
+	return script + " marks more than one primary: " + strings.Join(passing, " and ")
+}
+
+// noPrimary gives the result of a former primary if there is one, because the others fail anyway.
+func noPrimary(script string, former []string, failing []failure) string {
+	f := failing[max(0, slices.IndexFunc(failing, func(f failure) bool { return slices.Contains(former, f.director) }))]
+	return fmt.Sprintf("%s marks no primary: it fails on every director (%s: %s)", script, f.director, f.Detail)
 }

@@ -51,25 +51,29 @@ func TestPrimaryRegressions(t *testing.T) {
 	}
 }
 
-func TestTriedPrimaries(t *testing.T) {
-	for _, c := range []struct{ name, now, tried, want string }{
-		{"the changed check agrees", "Pr", "Pr", ""},
-		{"it passes nowhere", "Pr", "rr", "primary.none"},
-		{"it passes everywhere", "Pr", "PP", "primary.several"},
-		{"a new check passes nowhere", "--", "rr", "primary.none"},
-		{"the primary gave no result", "Pr", "-r", ""},
-		{"the push replaces a wrong check while the database is down", "rr", "rr", ""},
+func TestTriedPrimary(t *testing.T) {
+	for _, c := range []struct{ name, now, tried, wrong, doubt string }{
+		{"the changed check agrees", "Pr", "Pr", "", ""},
+		{"a new check passes on one", "--", "rP", "", ""},
+		{"it passes nowhere", "rP", "rr", "marks no primary: it fails on every director (d2:", ""},
+		{"a new check passes nowhere", "--", "rr", "marks no primary", ""},
+		{"it passes everywhere", "Pr", "PP", "more than one primary: d1 and d2", ""},
+		{"it passes on a replica", "Pr", "rP", "marks d2 as the primary, but the running check marks d1", ""},
+		{"a rollback corrects that", "rP", "Pr", "", ""},
+		{"the primary gave no result", "Pr", "-r", "", "no result in time on d1"},
+		{"a replica gave no result", "Pr", "P-", "", "no result in time on d2"},
+		{"the database is down", "rr", "rr", "", "no primary to test it on"},
+		{"it replaces a wrong check", "rr", "Pr", "", ""},
+		{"there are two already", "PP", "PP", "", "several too"},
 	} {
 		tried := map[string][]node.TrackerStatus{}
 		for _, h := range roles(c.tried) {
 			tried[h.Director] = h.Trackers
 		}
-		var got []string
-		for _, r := range TriedPrimaries(roles(c.now), tried) {
-			got = append(got, string(r.Key.Code))
-		}
-		if strings.Join(got, " ") != c.want {
-			t.Errorf("%s: %v, want %q", c.name, got, c.want)
+		has := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
+		wrong, doubt := TriedPrimary("leader", roles(c.now), tried, strings.HasPrefix(c.name, "a rollback"))
+		if !has(wrong, c.wrong) || !has(doubt, c.doubt) {
+			t.Errorf("%s: %q and %q, want %q and %q", c.name, wrong, doubt, c.wrong, c.doubt)
 		}
 	}
 }

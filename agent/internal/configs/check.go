@@ -99,8 +99,10 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 	diags = append(diags, s.checkLocal(req)...)
 	diags.Sort()
 	res := &api.CheckResult{Node: name, Diagnostics: diags}
-	if req.Stage > 0 && !diags.HasErrors() {
+	if cfg != nil && !diags.HasErrors() {
 		res.Tried = s.Workers.Try(cfg, req.Try)
+	}
+	if req.Stage > 0 && !diags.HasErrors() {
 		g := cluster.Generation{Number: req.Stage, ID: "staged", Author: req.Author, Time: s.Self.Now().UTC(),
 			Message: api.OneLine(req.Message, rules.MaxMessage), Main: req.Main, Files: req.Files}
 		g.Recall(req.Known)

@@ -266,8 +266,8 @@ func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string,
 	case len(answer.Moves)+len(answer.Routes) > 0:
 		console.Say(w, "done after %.1f s\n", took.Seconds())
 	case m.req.Undo:
-		console.Say(w, "no VIP moves back. This is expected with nopreempt, or if the current owner has a "+
-			"higher priority or local changes. To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
+		console.Say(w, "no VIP moves back. This is expected with nopreempt, or if the current owner has an "+
+			"equal or higher priority, or local changes. To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
 	}
 }
 
