@@ -29,8 +29,8 @@ func newPair(t *testing.T) *pgSite {
 	return s
 }
 
-// mockPatroni answers the two paths of examples/patroni.conf on a host, and returns the switch for its role.
-// The path /once passes one time on the primary.
+// mockPatroni answers the paths of examples/patroni.conf and /replica on a host, and returns the switch for its
+// role. The path /once passes one time on the primary.
 func (w *world) mockPatroni(host string, primary bool) *atomic.Bool {
 	role, asked := new(atomic.Bool), new(atomic.Bool)
 	role.Store(primary)
@@ -38,7 +38,7 @@ func (w *world) mockPatroni(host string, primary bool) *atomic.Bool {
 	w.check(err)
 	server := &http.Server{Handler: http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		leads := role.Load() && (r.URL.Path == "/primary" || r.URL.Path == "/once" && !asked.Swap(true))
-		if r.URL.Path != "/read-only" && !leads {
+		if r.URL.Path != "/read-only" && !leads && (r.URL.Path != "/replica" || role.Load()) {
 			out.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})}
@@ -95,6 +95,7 @@ func TestPrimary(t *testing.T) {
 	stayed := s.watchVIP("d2", []string{"d1", "d2"})
 	s.fails("d1", push("/primry"), "leader marks no primary", "503", "nothing was changed")
 	s.fails("d1", push("/read-only"), "leader marks more than one primary", "nothing was changed")
+	s.fails("d1", push("/replica"), "leader marks d1 as the primary, but the running check marks d2")
 	s.fails("d1", push("/primry")+" --dry-run", "leader marks no primary")
 	stayed()
 	s.fails("d1", push("/once"), "was rolled back", "leader marks no primary", "503")

@@ -75,10 +75,11 @@ func (p *push) checkPrimaries(ctx context.Context) error {
 		}
 	}
 	for _, script := range changed {
-		wrong, doubt := directors.TriedPrimary(script, now, p.results(script), p.req.Again != 0)
+		wrong, doubt := directors.TriedPrimary(script, now, p.results(script))
 		if wrong != "" {
-			return api.Errorf(api.CodeInvalid, "with this file, vrrp_script %s", api.OneLine(wrong, 400)).
-				WithHint("nothing was changed; fix the check and push again. If the result is expected, add --watch 0")
+			return api.Errorf(api.CodeInvalid, "in the requested configuration, vrrp_script %s", api.OneLine(wrong, 400)).
+				WithHint("nothing was changed; use a configuration with a correct check. If this result is the " +
+					"right one, repeat the command with --watch 0")
 		}
 		if p.spares(script) {
 			doubt = "a dry run starts no script, so only the real push will test it"

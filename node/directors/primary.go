@@ -117,10 +117,8 @@ func worsePrimaries(was, is []Health, n int64) (out []Regression) {
 
 // TriedPrimary judges a changed "primary" script by one run on each director, before it is pushed. wrong says how
 // it would misplace the VIP. Otherwise doubt says why that is not ruled out. Both are "" if it marks the primary.
-// tried lacks the directors that will not run the script. A rollback may disagree with the running script, which
-// it is meant to correct.
-func TriedPrimary(script string, now []Health, tried map[string][]node.TrackerStatus,
-	rollback bool) (wrong, doubt string) {
+// tried lacks the directors that will not run the script.
+func TriedPrimary(script string, now []Health, tried map[string][]node.TrackerStatus) (wrong, doubt string) {
 	var then []Health
 	var unknown []string
 	for _, h := range now {
@@ -136,7 +134,7 @@ func TriedPrimary(script string, now []Health, tried map[string][]node.TrackerSt
 	switch {
 	case len(passing) > 1 && len(passed) <= 1:
 		return severalPrimaries(script, passing), ""
-	case len(passed) == 1 && len(passing) == 1 && passing[0] != passed[0] && !rollback:
+	case len(passed) == 1 && len(passing) == 1 && passing[0] != passed[0]:
 		return fmt.Sprintf("%s marks %s as the primary, but the running check marks %s", script, passing[0], passed[0]), ""
 	case len(passing) == 0 && len(passed) == 0 && len(failed) > 0:
 		return "", "there is no primary to test it on. When there is one again, check clusterctl status"

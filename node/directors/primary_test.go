@@ -59,7 +59,6 @@ func TestTriedPrimary(t *testing.T) {
 		{"a new check passes nowhere", "--", "rr", "marks no primary", ""},
 		{"it passes everywhere", "Pr", "PP", "more than one primary: d1 and d2", ""},
 		{"it passes on a replica", "Pr", "rP", "marks d2 as the primary, but the running check marks d1", ""},
-		{"a rollback corrects that", "rP", "Pr", "", ""},
 		{"the primary gave no result", "Pr", "-r", "", "no result in time on d1"},
 		{"a replica gave no result", "Pr", "P-", "", "no result in time on d2"},
 		{"the database is down", "rr", "rr", "", "no primary to test it on"},
@@ -71,7 +70,7 @@ func TestTriedPrimary(t *testing.T) {
 			tried[h.Director] = h.Trackers
 		}
 		has := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
-		wrong, doubt := TriedPrimary("leader", roles(c.now), tried, strings.HasPrefix(c.name, "a rollback"))
+		wrong, doubt := TriedPrimary("leader", roles(c.now), tried)
 		if !has(wrong, c.wrong) || !has(doubt, c.doubt) {
 			t.Errorf("%s: %q and %q, want %q and %q", c.name, wrong, doubt, c.wrong, c.doubt)
 		}
