@@ -217,7 +217,8 @@ func (h Health) clashes(now Health, all []Health) (out []Regression) {
 func (h Health) worse(now Health, n int64) (out []Regression) {
 	for _, in := range now.Instances {
 		i := slices.IndexFunc(h.Instances, func(o node.InstanceStatus) bool { return o.Name == in.Name })
-		if broken(in) && i >= 0 && !broken(h.Instances[i]) {
+		// One that had not started yet, as on a director that has just joined, may have had the fault already.
+		if broken(in) && i >= 0 && !broken(h.Instances[i]) && h.Instances[i].State != vrrp.Init.String() {
 			out = append(out, regression(problem.Fault, in.Name, "", "%s is in FAULT: %s", in.Name,
 				cmp.Or(in.Detail, in.Reason)))
 		}
