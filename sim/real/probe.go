@@ -50,7 +50,7 @@ func (s *session) probe() {
 						delete(s.watch.missed, asked{c, vip})
 						continue
 					}
-					s.watch.missed[asked{c, vip}]++
+					s.watch.count(asked{c, vip}, s.fabric.ports[c.lan][h.index])
 					frame := build.ND(c.mac, probeMAC, from, vip, wire.ND{Target: vip, MAC: probeMAC})
 					if vip.Is4() {
 						frame = build.ARP(wire.Broadcast, probeMAC, wire.ARP{Op: wire.ARPRequest,
@@ -65,6 +65,14 @@ func (s *session) probe() {
 		for _, q := range list {
 			s.fabric.ports[q.lan][q.port].write(q.frame)
 		}
+	}
+}
+
+// count notes one more question. It does not count while the switch is behind with the host's frames, because the
+// answers may be among them. The lock is held.
+func (w *watcher) count(a asked, p *port) {
+	if !p.unread() {
+		w.missed[a]++
 	}
 }
 

@@ -232,6 +232,17 @@ func (p *port) write(frame []byte) {
 	}
 }
 
+// unread reports whether the host has sent frames that the switch has not read yet.
+func (p *port) unread() (waiting bool) {
+	_ = withFD(p.tap, func(fd int) error { // a closed port has none
+		ready := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
+		_, err := unix.Poll(ready, 0)
+		waiting = ready[0].Revents&unix.POLLIN != 0
+		return err
+	})
+	return waiting
+}
+
 // carrier plugs the cable of a port in or pulls it.
 func (f *fabric) carrier(lan, i int, up bool) error {
 	f.mu.Lock()
