@@ -2,6 +2,7 @@ package directors
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -121,28 +122,29 @@ func worsePrimaries(was, is []Health, n int64) (out []Regression) {
 func TriedPrimary(script string, now []Health, tried map[string][]node.TrackerStatus) (wrong, doubt string) {
 	var then []Health
 	var unknown []string
-	for _, h := range now {
-		runs := slices.DeleteFunc(slices.Clone(tried[h.Director]),
-			func(t node.TrackerStatus) bool { return t.Name != script })
-		if _, asked := tried[h.Director]; asked && len(runs) == 0 {
-			unknown = append(unknown, h.Director)
+	for _, name := range slices.Sorted(maps.Keys(tried)) {
+		if !slices.ContainsFunc(tried[name], func(t node.TrackerStatus) bool { return t.Name == script }) {
+			unknown = append(unknown, name)
 		}
-		then = append(then, Health{Director: h.Director, Trackers: runs})
+		then = append(then, Health{Director: name, Trackers: tried[name]})
 	}
 	passed, failed := results(now, script)
 	passing, failing := results(then, script)
+	lost := slices.IndexFunc(failing, func(f failure) bool { return slices.Equal(passed, []string{f.director}) })
 	switch {
 	case len(passing) > 1 && len(passed) <= 1:
 		return severalPrimaries(script, passing), ""
 	case len(passed) == 1 && len(passing) == 1 && passing[0] != passed[0]:
 		return fmt.Sprintf("%s marks %s as the primary, but the running check marks %s", script, passing[0], passed[0]), ""
-	case len(passing) == 0 && len(passed) == 0 && len(failed) > 0:
+	case len(passing) == 0 && len(passed) == 0 && len(failed) > 0 && len(unknown) == 0:
 		return "", "there is no primary to test it on. When there is one again, check clusterctl status"
 	case len(passing) == 0 && len(failing) > 0 && len(unknown) == 0:
 		return noPrimary(script, passed, failing), ""
+	case lost >= 0:
+		return fmt.Sprintf("%s fails on the primary, %s (%s)", script, passed[0], failing[lost].Detail), ""
 	case len(unknown) > 0:
 		return "", "it gave no result in time on " + strings.Join(unknown, ", ") +
-			". If it is wrong, the VIP is down until the rollback"
+			". A wrong check can take the VIP from the primary"
 	case len(passing) > 1:
 		return "", "it passes on " + strings.Join(passing, " and ") + ", and the running check marks several too"
 	}
