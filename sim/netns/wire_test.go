@@ -1,9 +1,9 @@
 package netns
 
 import (
+	"context"
 	"net"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -38,19 +38,35 @@ func TestWire(t *testing.T) {
 	if err := netlink.LinkSetUp(outside); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{{"address", "add", "10.8.0.1/24", "dev", "eth1"},
-		{"link", "set", "eth1", "address", "02:00:0a:08:00:01", "up"}} {
-		if out, err := h[0].Command(t.Context(), "ip", args...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+	onCard := func(f func(netlink.Link) error) {
+		t.Helper()
+		if err := h[0].Do(func() error {
+			card, err := netlink.LinkByName("eth1")
+			if err != nil {
+				return err
+			}
+			return f(card)
+		}); err != nil {
+			t.Fatal(err)
 		}
 	}
-	state := func(want string) func() bool {
-		return func() bool {
-			out, err := h[0].Command(t.Context(), "ip", "link", "show", "eth1").Output()
-			return err == nil && strings.Contains(string(out), want)
+	if err := h[0].AddAddress("eth1", "10.8.0.1/24"); err != nil {
+		t.Fatal(err)
+	}
+	mac := net.HardwareAddr{2, 0, 10, 8, 0, 1}
+	onCard(func(card netlink.Link) error { return netlink.LinkSetHardwareAddr(card, mac) })
+	onCard(netlink.LinkSetUp)
+	// IFF_UP without IFF_RUNNING is what ip link shows as NO-CARRIER.
+	state := func(want net.Flags) func() bool {
+		return func() (ok bool) {
+			onCard(func(card netlink.Link) error {
+				ok = card.Attrs().Flags&(net.FlagUp|net.FlagRunning) == want
+				return nil
+			})
+			return ok
 		}
 	}
-	eventually(t, "eth1 up", state("state UP"))
+	eventually(t, "eth1 up", state(net.FlagUp|net.FlagRunning))
 	addr, err := netlink.ParseAddr("10.8.0.2/24")
 	if err == nil {
 		err = netlink.AddrAdd(outside, addr)
@@ -58,18 +74,26 @@ func TestWire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	ln, err := net.Listen("tcp4", "10.8.0.2:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = ln.Close() }()
 	// The bridge ports may start to forward later than eth1 comes up.
-	eventually(t, "a reply to ping", func() bool {
-		return h[0].Command(t.Context(), "ping", "-c", "1", "-W", "5", "10.8.0.2").Run() == nil
+	eventually(t, "a connection over the wire", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		conn, err := h[0].DialContext(ctx, "tcp4", ln.Addr().String())
+		return err == nil && conn.Close() == nil
 	})
 	if err := carrier(false); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "eth1 without carrier", state("NO-CARRIER"))
+	eventually(t, "eth1 without carrier", state(net.FlagUp))
 	if err := carrier(true); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "eth1 up again", state("state UP"))
+	eventually(t, "eth1 up again", state(net.FlagUp|net.FlagRunning))
 	_ = heard.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
 	buf := make([]byte, 2000)
 	for {
@@ -77,7 +101,7 @@ func TestWire(t *testing.T) {
 		if err != nil {
 			break
 		}
-		if from := net.HardwareAddr(buf[6:12]).String(); from != "02:00:0a:08:00:01" &&
+		if from := net.HardwareAddr(buf[6:12]).String(); from != mac.String() &&
 			from != outside.Attrs().HardwareAddr.String() {
 			t.Errorf("a frame from %s: %x", from, buf[:n])
 		}
