@@ -78,9 +78,9 @@ test-fast:
 bench: build
 	bench/run
 
-# Long searches that CI does not wait for; SOAK is their length.
+# Long tests that CI does not wait for. SOAK is the time for them, or jobs, or both.
 SOAK ?= 1h
-soak: build peers
+soak: peers
 	scripts/soak $(SOAK)
 
 lint:

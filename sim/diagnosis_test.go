@@ -334,6 +334,7 @@ func TestDiagnosis(t *testing.T) {
 		n = uint64(*schedules)
 	} else if testenv.Soak() {
 		n = 10000
+		first += testenv.SoakSeeds(n)
 	}
 	total, vague := score{}, map[string]int{}
 	for seed := first; seed < first+n; seed++ {

@@ -31,7 +31,9 @@ func TestWatchedOwnersStay(t *testing.T) {
 		{name: "keepalived", configure: "conf d1 d2 d3",
 			programs: map[string]string{"d1": "keepalived", "d2": "keepalived", "d3": "keepalived"}},
 	}
-	for seed := range uint64((*watchMinutes + 4) / 5) {
+	runs := uint64((*watchMinutes + 4) / 5)
+	first := testenv.SoakSeeds(runs)
+	for seed := first; seed < first+runs; seed++ {
 		for i := range groups {
 			g := &groups[i]
 			takeovers, others := busyCluster(t, seed, &Session{Programs: g.programs}, g.configure, g.block)

@@ -9,7 +9,24 @@ permissions:
   contents: read
 
 jobs:
+  # make test runs with nothing but Go, make, git and Debian's required packages.
   base:
+    strategy:
+      fail-fast: false
+      matrix:
+        user: [nobody, root]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --tmpfs /dev/shm:exec,size=8g
+    steps:
+      - uses: actions/checkout@v4
+      - name: Allow user namespaces
+        run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - run: .ci/bare ${{ matrix.user }} make test
+
+  lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
@@ -17,9 +34,6 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
-      - name: Allow user namespaces
-        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: make test
       - run: make lint
 
   # The other tiers compare quorate with Debian 12's programs, and build earlier releases from the git history.

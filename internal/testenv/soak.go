@@ -29,6 +29,9 @@ func SoakTakes(i int) bool {
 	return Soak() && i%parts == (positive(SoakEnv)-1)%parts
 }
 
+// SoakSeeds returns the first of n seeds that no other round has. It is 0 in the first round, and outside a soak.
+func SoakSeeds(n uint64) uint64 { return uint64(positive(SoakEnv)-1) * n }
+
 func positive(name string) int {
 	n, _ := strconv.Atoi(os.Getenv(name))
 	return max(1, n)
