@@ -71,8 +71,11 @@ const listDir = "internal/compat/testdata/releases"
 func ListFile(root, commit string) string { return filepath.Join(root, listDir, commit+".txt") }
 
 // Frozen reads a release's frozen list.
-func Frozen(root, commit string) ([]string, error) {
-	text, err := os.ReadFile(ListFile(root, commit))
+func Frozen(root, commit string) ([]string, error) { return ReadList(ListFile(root, commit)) }
+
+// ReadList reads the lines of a frozen file.
+func ReadList(file string) ([]string, error) {
+	text, err := os.ReadFile(file)
 	return strings.Split(strings.TrimSpace(string(text)), "\n"), err
 }
 

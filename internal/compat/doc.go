@@ -21,6 +21,12 @@
 // The lists do not cover flag defaults, the /join response, the /snapshot stream or the "tree" of
 // render -o json.
 //
+// # New Go names
+//
+// An exported name outside the internal folders must stay for ever. TestNewNames therefore fails on a
+// public package, top-level name, field or method that is in no list of testdata/names, unless
+// testdata/new-names.txt gives a reason for it.
+//
 // # Other compatibility checks
 //
 //   - scripts/apidiff: exported Go names, in the files that build on this platform. It follows the
@@ -38,9 +44,10 @@
 //	scripts/state-fixtures COMMIT
 //	scripts/director-fixtures COMMIT
 //
-// Commit the three new files. From then on, scripts/apidiff also compares the exported
-// Go names with that release, and the tests of cmd/clusterlab also run its scenario files. Never edit
-// a list: "tool verify" generates them again and compares.
+// Commit the four new files, and delete the released names from testdata/new-names.txt. From then on,
+// scripts/apidiff also compares the exported Go names with that release, and the tests of cmd/clusterlab
+// also run its scenario files. Add the commit to TestStateFixtures and to TestUpgradeFromRelease. Never
+// edit a list: "tool verify" generates them again and compares.
 //
 // # Exceptions
 //

@@ -31,11 +31,11 @@ func main() {
 }
 
 func freeze(commit string) error {
-	lines, err := describe(commit)
-	if err != nil {
-		return err
+	lists, err := generate(commit)
+	for file, lines := range lists {
+		err = errors.Join(err, os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o644))
 	}
-	return os.WriteFile(compat.ListFile(".", commit), []byte(strings.Join(lines, "\n")+"\n"), 0o644)
+	return err
 }
 
 func verify() error {
@@ -44,17 +44,21 @@ func verify() error {
 		return err
 	}
 	for _, commit := range commits {
-		frozen, err := compat.Frozen(".", commit)
+		lists, err := generate(commit)
 		if err != nil {
 			return err
 		}
-		lines, err := describe(commit)
-		if err != nil {
-			return err
-		}
-		if !slices.Equal(frozen, lines) {
-			return fmt.Errorf("%s is not what the release generates: freeze %s again and read the diff",
-				compat.ListFile(".", commit), commit)
+		for file, lines := range lists {
+			frozen, err := compat.ReadList(file)
+			if errors.Is(err, os.ErrNotExist) {
+				continue // the releases before fa8ea598 have no list of Go names
+			}
+			if err != nil {
+				return err
+			}
+			if !slices.Equal(frozen, lines) {
+				return fmt.Errorf("%s is not what the release generates: freeze %s again and read the diff", file, commit)
+			}
 		}
 	}
 	return nil
@@ -68,7 +72,8 @@ func exceptions(file string) error {
 	return compat.CheckExceptions(file, strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' }))
 }
 
-func describe(commit string) ([]string, error) {
+// generate returns the frozen lists of a commit, by the path of their file.
+func generate(commit string) (map[string][]string, error) {
 	dir, err := os.MkdirTemp("", "compat")
 	if err != nil {
 		return nil, err
@@ -77,5 +82,13 @@ func describe(commit string) ([]string, error) {
 	if err := compat.Unpack(".", commit, dir); err != nil {
 		return nil, err
 	}
-	return compat.Describe(dir)
+	interfaces, err := compat.Describe(dir)
+	if err != nil {
+		return nil, err
+	}
+	names, err := compat.Names(dir)
+	if err != nil {
+		return nil, err
+	}
+	return map[string][]string{compat.ListFile(".", commit): interfaces, compat.NamesFile(".", commit): names}, nil
 }
