@@ -27,7 +27,9 @@ func (s *session) director(name string) lab.Director {
 	return d
 }
 
-func (s *session) logOf(director string) string { return filepath.Join(s.Keep, director+".log") }
+func (s *session) logOf(director string) string { return filepath.Join(s.Keep, logFile(director)) }
+
+func logFile(director string) string { return director + ".log" }
 
 // form makes the directors a cluster.
 func (s *session) form(ctx context.Context) (err error) {

@@ -65,16 +65,6 @@ type ExitError struct{ Code int }
 // Error is for callers that print it all the same.
 func (e *ExitError) Error() string { return fmt.Sprintf("demo ended with exit status %d", e.Code) }
 
-// guestVar tells the program inside a guest what the one outside has decided, as JSON of guest.
-const guestVar = "QUORATE_DEMO_GUEST"
-
-type guest struct {
-	Why      string
-	Keep     string
-	Programs lab.Programs // a guest has its own PATH
-	Terminal *window
-}
-
 // endSignals end the demo in good order. SIGPIPE is among them for "clusterctl demo | head".
 var endSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE}
 
@@ -96,7 +86,7 @@ func Run(ctx context.Context, o Options) error {
 	var blocked *netns.BlockedError
 	switch {
 	case errors.As(err, &blocked) && (o.Level == Auto || o.Level == UML) && umlAvailable() == nil:
-		// A guest needs no namespaces of its host.
+		// A guest needs no namespaces of its host. Level vip does, so there is no fallback.
 		ctx, stop := signal.NotifyContext(ctx, endSignals...)
 		defer stop()
 		forget, err := o.makeKeep()
@@ -104,8 +94,7 @@ func Run(ctx context.Context, o Options) error {
 			return err
 		}
 		defer forget(ctx)
-		return runGuest(ctx, o,
-			guest{Keep: o.Keep, Why: fmt.Sprintf("netns unavailable: %s: %v", blocked.Step, blocked.Err)})
+		return runGuest(ctx, o, fmt.Sprintf("netns unavailable: %s: %v", blocked.Step, blocked.Err), false)
 	case err != nil:
 		return err
 	case !inside && status != 0:
@@ -131,7 +120,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	if level == UML {
-		return runGuest(ctx, o, guest{Why: why, Keep: o.Keep})
+		return runGuestOrVIP(ctx, o, why)
 	}
 	return o.runAt(ctx, level, why)
 }

@@ -11,6 +11,10 @@
 //	uml     the same lab on a User Mode Linux kernel of its own, for its IPVS
 //	vip     network namespaces without IPVS: only the virtual IP is shown, each director has a web server
 //
+// A guest needs a whole CPU. The host measures how long the guest waits for one (cpu.go). If it waits
+// most of the time before it has a result, [Auto] stops it and starts again at level vip (guest.go). With
+// an explicit level, or where there is no lower one, the demo only warns.
+//
 // The program is started again inside the namespaces (netns.Enter) and, for uml, inside the guest,
 // each time with the arguments it was started with: whoever calls Run must come to the same call
 // again.

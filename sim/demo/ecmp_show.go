@@ -33,7 +33,7 @@ func showECMP(ctx context.Context, o Options, level Level, why string) (err erro
 	defer func() { err = errors.Join(err, l.Close()) }()
 	l.s.say("lab", "%s", names(l.s.lab.Hosts()))
 	r := &ecmpReport{Level: level, LevelReason: why, Router: o.Router, VIP: ecmpService.VIP, Fault: o.Fault,
-		Logs: o.Keep, Capture: filepath.Join(o.Keep, "lan.pcapng")}
+		Logs: o.Keep, Capture: filepath.Join(o.Keep, captureFile)}
 	if err := l.play(ctx, r); err != nil {
 		return l.s.failure(ctx, err)
 	}

@@ -1,24 +1,14 @@
 package demo
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"quorate/ipvs/kernel"
 	"quorate/sim/uml"
 )
-
-// guestTimeout bounds a guest: boot, the whole show at a guest's speed, halt.
-const guestTimeout = 4 * time.Minute
-
-// ecmpMemoryMB is the memory of a guest that also runs a router and the bgp workers, or a user's programs.
-const ecmpMemoryMB = 768
 
 // chooseLevel applies the needs of each mode to choose.
 func (o Options) chooseLevel() (Level, string, error) {
@@ -79,37 +69,3 @@ func ipvsUsable() error {
 }
 
 func umlAvailable() error { return uml.Available() }
-
-// runGuest runs this program, with these arguments, on a kernel of its own.
-func runGuest(ctx context.Context, o Options, g guest) error {
-	self, err := os.Executable()
-	if err != nil {
-		return fmt.Errorf("--level uml: %w", err)
-	}
-	job := uml.Job{Argv: append([]string{self}, os.Args[1:]...), Timeout: guestTimeout, Stdout: o.Out}
-	if o.ECMP || o.shell {
-		job.MemoryMB = ecmpMemoryMB
-	}
-	if o.shell {
-		g.Terminal = userTerminal()
-		detach, err := attachConsole(&job, g.Terminal != nil)
-		if err != nil {
-			return fmt.Errorf("cannot connect to the guest's console: %w", err)
-		}
-		defer detach()
-	}
-	g.Programs = o.programs
-	text, err := json.Marshal(g)
-	if err != nil {
-		return err
-	}
-	job.Env = []string{guestVar + "=" + string(text)}
-	code, err := uml.Run(ctx, job)
-	if err != nil {
-		return fmt.Errorf("--level uml: %w", err)
-	}
-	if code != 0 {
-		return &ExitError{code}
-	}
-	return nil
-}

@@ -27,6 +27,9 @@ const (
 	clientName = "client"
 )
 
+// captureFile is the name of the packet capture in Options.Keep.
+const captureFile = "lan.pcapng"
+
 var (
 	vip       = netip.MustParseAddr("192.168.2.240")
 	directors = []hostSpec{{"d1", "192.168.2.210/24"}, {"d2", "192.168.2.211/24"}, {"d3", "192.168.2.212/24"}}
@@ -96,7 +99,7 @@ func show(ctx context.Context, o Options, level Level, why string) (err error) {
 	if err := s.build(); err != nil {
 		return err
 	}
-	pcap := filepath.Join(s.Keep, "lan.pcapng")
+	pcap := filepath.Join(s.Keep, captureFile)
 	stop, err := s.lab.CaptureFile(pcap)
 	if err != nil {
 		return err
@@ -107,6 +110,9 @@ func show(ctx context.Context, o Options, level Level, why string) (err error) {
 	}
 	s.say("lab", "%s and %s on %s", names(s.lab.Hosts()[:len(s.lab.Hosts())-1]), clientName, network)
 	rep, err := s.play(ctx)
+	if level == UML && !outcomeLockIn(s.Keep).takeForGuest() {
+		<-ctx.Done() // the host is already stopping this guest
+	}
 	err = errors.Join(err, stop())
 	if err != nil {
 		return s.failure(ctx, err)
