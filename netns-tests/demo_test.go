@@ -13,10 +13,21 @@ import (
 	"time"
 
 	"quorate/internal/poll"
+	"quorate/ipvs/kernel"
 	"quorate/sim/uml"
 )
 
 var firstOwner = regexp.MustCompile(`192\.168\.2\.240 is on (d\d)\n`)
+
+// bestLevel names the guest where the demo needs one, so that a busy machine cannot lower the tested level.
+func bestLevel() string {
+	if ipvs, err := kernel.OpenNetlink(); err == nil {
+		_ = ipvs.Close()
+	} else if uml.Available() == nil {
+		return "uml"
+	}
+	return "auto"
+}
 
 // The main job, as make demo runs it, at the best level of this machine, and at the one that works
 // on every Linux with a fault that costs requests: exit status 0, a report, and the capture it
@@ -25,7 +36,7 @@ func TestDemo(t *testing.T) {
 	t.Parallel()
 	needLab(t)
 	for name, args := range map[string][]string{
-		"best": {"demo"},
+		"best": {"demo", "--level", bestLevel()},
 		"vip":  {"demo", "--level", "vip", "--fault", "cable"},
 	} {
 		t.Run(name, func(t *testing.T) {
