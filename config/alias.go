@@ -60,6 +60,11 @@ const (
 	TimeCorrected = importer.TimeCorrected
 )
 
+// Unread returns the errors in ds which say that a file, or a part of one, was not read: it is no
+// configuration, exceeds a limit, or has an include that failed. A program that tolerates invalid lines
+// must still refuse such a file.
+func Unread(ds Diagnostics) Diagnostics { return diag.Unread(ds) }
+
 // At returns a position. line and column are 0 if unknown.
 func At(file string, line, column int) Pos { return diag.At(file, line, column) }
 
@@ -94,8 +99,8 @@ func Format(text string) string {
 	return text
 }
 
-// FormatFile is Format for the file called name. It refuses a file that exceeds a limit of Parse, and then
-// returns only the errors that say so. Other errors do not matter.
+// FormatFile is Format for the file called name. It refuses a file that is no configuration or exceeds a
+// limit of Parse, and then returns only the errors that say so. Other errors do not matter.
 func FormatFile(name, text string) (string, Diagnostics) {
 	return format.Layout(name, text, theSchema())
 }
@@ -133,7 +138,7 @@ func newImporter() importer.Importer {
 	return importer.Importer{Schema: theSchema(),
 		Lint: func(main string, src Source, id string) Diagnostics { return Lint(main, src, Options{ConfigID: id}) },
 		Render: func(main string, src Source, ids []string) Diagnostics {
-			_, ds := Render(main, src, ids)
+			_, ds := (&Renderer{ShareChecks: true}).RenderOn(main, src, ids, nil)
 			return ds
 		}}
 }

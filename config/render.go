@@ -33,6 +33,9 @@ func RenderOn(main string, src Source, nodes []string,
 // not again while the files that follow have it too. So it keeps the last configurations in memory,
 // and nobody may change them. The zero value is ready; one caller at a time uses it.
 type Renderer struct {
+	// ShareChecks is Options.ShareChecks for all readings. It must not change after the first one.
+	ShareChecks bool
+
 	memo Memo
 	last []reading // newest first
 }
@@ -69,7 +72,7 @@ func (r *Renderer) reading(main string, src Source, node string) reading {
 		}
 	}
 	r.memo.shared = true
-	cfg, ds, ids := r.memo.parse(main, src, Options{ConfigID: node})
+	cfg, ds, ids := r.memo.parse(main, src, Options{ConfigID: node, ShareChecks: r.ShareChecks})
 	one := reading{main, node, files, cfg, ds, ids, r.memo.services}
 	r.keep(one)
 	return one
@@ -95,7 +98,7 @@ func (r *Renderer) RenderOn(main string, src Source, nodes []string,
 	out, ds, compared := r.render(main, src, nodes, hosts)
 	if old && compared {
 		// What compares directors names lines, which are those of the files before.
-		*r = Renderer{}
+		*r = Renderer{ShareChecks: r.ShareChecks}
 		out, ds, _ = r.render(main, src, nodes, hosts)
 	}
 	return out, ds

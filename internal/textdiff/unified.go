@@ -19,37 +19,46 @@ func Unified(oldName, newName, was, is string) string {
 		return ""
 	}
 	old, now := split(was), split(is)
+	changes := lcs.DiffLines(old, now)
+	// The result may be as large as both texts, so it is measured first and allocated once.
+	header := fmt.Sprintf("--- %s\n+++ %s\n", oldName, newName)
+	size := len(header)
+	writeHunks(old, now, changes, func(s string) { size += len(s) })
 	var out strings.Builder
-	write := func(mark byte, lines []string) {
+	out.Grow(size)
+	out.WriteString(header)
+	writeHunks(old, now, changes, func(s string) { out.WriteString(s) })
+	return out.String()
+}
+
+func writeHunks(old, now []string, changes []lcs.Diff, add func(string)) {
+	write := func(mark string, lines []string) {
 		for _, line := range lines {
-			out.Grow(1 + len(line)) // doubles the buffer, where WriteString would add a quarter
-			out.WriteByte(mark)
-			if out.WriteString(line); !strings.HasSuffix(line, "\n") {
-				out.WriteString("\n\\ No newline at end of file\n")
+			add(mark)
+			if add(line); !strings.HasSuffix(line, "\n") {
+				add("\n\\ No newline at end of file\n")
 			}
 		}
 	}
-	fmt.Fprintf(&out, "--- %s\n+++ %s\n", oldName, newName)
-	for changes := lcs.DiffLines(old, now); len(changes) > 0; {
+	for len(changes) > 0 {
 		n := 1
 		for n < len(changes) && changes[n].Start-changes[n-1].End <= 2*context {
 			n++
 		}
 		first, last := changes[0], changes[n-1]
 		before, after := min(context, first.Start), min(context, len(old)-last.End)
-		fmt.Fprintf(&out, "@@ -%s +%s @@\n", span(first.Start-before, last.End+after),
-			span(first.ReplStart-before, last.ReplEnd+after))
+		add(fmt.Sprintf("@@ -%s +%s @@\n", span(first.Start-before, last.End+after),
+			span(first.ReplStart-before, last.ReplEnd+after)))
 		at := first.Start - before
 		for _, c := range changes[:n] {
-			write(' ', old[at:c.Start])
-			write('-', old[c.Start:c.End])
-			write('+', now[c.ReplStart:c.ReplEnd])
+			write(" ", old[at:c.Start])
+			write("-", old[c.Start:c.End])
+			write("+", now[c.ReplStart:c.ReplEnd])
 			at = c.End
 		}
-		write(' ', old[at:at+after])
+		write(" ", old[at:at+after])
 		changes = changes[n:]
 	}
-	return out.String()
 }
 
 func split(text string) []string {

@@ -137,8 +137,8 @@ func (o *operator) read(files []File, nodes []string) error {
 func (o *operator) add(f File, node string) error {
 	m := &member{name: node, own: map[string]netip.Addr{}}
 	_, found := config.Parse(f.Path, f.Source, config.Options{ConfigID: node})
-	if over := found.Exceeded(); over != nil {
-		return refusal(node, over)
+	if unread := config.Unread(found); unread != nil {
+		return refusal(node, unread)
 	}
 	text, _ := config.Print(f.Path, f.Source, config.Options{ConfigID: node},
 		config.PrintOptions{ShowSecrets: true})

@@ -1,6 +1,7 @@
 package format
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,6 +35,9 @@ func AllStatements(in syntax.Input, members []string, po PrintOptions) ([]Statem
 		res := syntax.Parse(in, syntax.Options{}, func(st *syntax.Stmt) {
 			list = append(list, newShared(st, newStatement(st, po.ShowSecrets, &m), ids[i]))
 		})
+		if unread := diag.Unread(in.Sink.List); unread != nil { // a director would lack statements
+			return nil, errors.New(unread.Errors())
+		}
 		merged = merge(merged, list)
 		for _, id := range append(syntax.Texts(res.ConfigIDs), members...) {
 			if !slices.Contains(ids, id) {

@@ -6,6 +6,7 @@ import (
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
+	"quorate/config/internal/rope"
 	"quorate/config/internal/schema"
 	"quorate/config/internal/source"
 	"quorate/config/internal/syntax"
@@ -17,20 +18,31 @@ import (
 // and never changes the meaning. Lines with an unclosed quote and the lines of a multi-line variable
 // are left alone. The result is UTF-8 with LF line ends.
 //
-// The file need not be valid. If it exceeds a limit of the parser, or the result would, Layout returns
-// only the errors that say so.
+// The file need not be valid. If it is no configuration, exceeds a limit of the parser, or the result
+// would, Layout returns only the errors that say so.
 func Layout(name, text string, keywords *schema.Schema) (string, diag.Diagnostics) {
 	text, _ = textfile.Decode(text)
 	sink := &diag.Sink{}
-	syntax.Parse(syntax.Input{Main: name, Source: source.Files{name: text}, Schema: keywords, Sink: sink},
+	res := syntax.Parse(syntax.Input{Main: name, Source: source.Files{name: text}, Schema: keywords, Sink: sink},
 		syntax.Options{}, func(*syntax.Stmt) {})
-	if over := sink.List.Oversized(); over != nil {
-		return "", over
+	if refused := diag.Refused(sink.List); refused != nil {
+		return "", refused
+	}
+	if !res.Complete && len(sink.List) == 1 && sink.List[0].Code == "bad-byte" { // an unreadable encoding
+		return "", sink.List
 	}
 	f := &formatter{}
 	body := false // inside a multi-line variable
 	for raw := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
+		if n := len(f.out); n > 1 && f.out[n-2].endsGroup() { // the last line may still change
+			f.write(f.out[:n-1])
+			f.out = append(f.out[:0], f.out[n-1])
+		}
 		raw = strings.TrimRight(raw, lex.Blanks)
+		if len(raw) > syntax.MaxLine { // the parser has given up before this line
+			f.out = append(f.out, formatted{code: raw, verbatim: true})
+			continue
+		}
 		if body {
 			f.out = append(f.out, formatted{code: raw, verbatim: true})
 			body = strings.HasSuffix(raw, `\`)
@@ -60,8 +72,12 @@ type formatted struct {
 	verbatim bool
 }
 
+// endsGroup reports whether the comments of the next line are aligned on their own.
+func (l formatted) endsGroup() bool { return l.depth == 0 && (l.code == "}" || l.code == "") }
+
 type formatter struct {
-	out   []formatted
+	text  rope.Builder
+	out   []formatted // not yet in text
 	depth int
 }
 
@@ -212,43 +228,47 @@ func squeeze(s string) string {
 // commentColumn is the minimum column of trailing comments.
 const commentColumn = 36
 
-// join joins the lines, and aligns the trailing comments of each top-level block. ok is false if the
-// result is too large for a configuration.
+// join writes the last lines, and returns the text. ok is false if it is too large for a configuration.
 func (f *formatter) join() (text string, ok bool) {
 	for n := len(f.out); n > 0 && f.out[n-1] == (formatted{}); n-- {
 		f.out = f.out[:n-1]
 	}
-	var b strings.Builder
-	for start := 0; start < len(f.out); {
-		end, column := start, commentColumn
-		for end < len(f.out) {
-			l := f.out[end]
+	if f.write(f.out); f.text.Len() > source.MaxBytes {
+		return "", false
+	}
+	return f.text.String(), true
+}
+
+// write adds lines to the text until that is too large. It aligns the trailing comments of each
+// top-level block.
+func (f *formatter) write(lines []formatted) {
+	for len(lines) > 0 {
+		n, column := 0, commentColumn
+		for _, l := range lines {
 			if l.comment != "" && l.code != "" {
 				column = max(column, 4*l.depth+len(l.code)+2)
 			}
-			if end++; l.depth == 0 && (l.code == "}" || l.code == "") {
+			if n++; l.endsGroup() {
 				break
 			}
 		}
-		for _, l := range f.out[start:end] {
+		for _, l := range lines[:n] {
 			switch {
+			case f.text.Len() > source.MaxBytes:
+				return
 			case l.verbatim:
-				b.WriteString(l.code)
+				f.text.Add(l.code)
 			case l.code != "" || l.comment != "":
-				b.WriteString(strings.Repeat("    ", l.depth))
-				b.WriteString(l.code)
+				f.text.Add(strings.Repeat(" ", 4*l.depth), l.code)
 				if l.comment != "" && l.code != "" {
-					b.WriteString(strings.Repeat(" ", column-4*l.depth-len(l.code)))
+					f.text.Add(strings.Repeat(" ", column-4*l.depth-len(l.code)))
 				}
-				b.WriteString(l.comment)
+				f.text.Add(l.comment)
 			}
-			if b.WriteByte('\n'); b.Len() > source.MaxBytes {
-				return "", false
-			}
+			f.text.Add("\n")
 		}
-		start = end
+		lines = lines[n:]
 	}
-	return b.String(), true
 }
 
 // Inline returns the main file with its includes in place. ok is false if an include depends on a

@@ -11,6 +11,7 @@ import (
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
 	"quorate/config/internal/redact"
+	"quorate/config/internal/rope"
 	"quorate/config/internal/schema"
 	"quorate/config/internal/source"
 	"quorate/config/internal/syntax"
@@ -211,7 +212,7 @@ func Print(in syntax.Input, po PrintOptions) (string, diag.Diagnostics) {
 	p := printer{PrintOptions: po}
 	syntax.Parse(in, syntax.Options{}, func(st *syntax.Stmt) {
 		if p.out.Len() > 0 && st.IsBlock {
-			p.out.WriteByte('\n')
+			p.out.Add("\n")
 		}
 		if p.statement(st, 0); p.out.Len() > maxPrinted {
 			in.Sink.Stopf(st.Pos, "check that this is the right file",
@@ -226,7 +227,7 @@ const maxPrinted = 8 * source.MaxBytes
 
 type printer struct {
 	PrintOptions
-	out    strings.Builder
+	out    rope.Builder
 	line   []byte
 	masker redact.Scanner
 }
@@ -236,9 +237,9 @@ func (p *printer) statement(s *syntax.Stmt, depth int) {
 		p.line = append(p.line, " {"...)
 	}
 	if p.write(depth); p.Origin {
-		p.out.WriteString("    # " + diag.Pos{File: s.Pos.File, Line: s.Pos.Line}.String())
+		p.out.Add("    # ", diag.Pos{File: s.Pos.File, Line: s.Pos.Line}.String())
 	}
-	p.out.WriteByte('\n')
+	p.out.Add("\n")
 	if !s.IsBlock {
 		return
 	}
@@ -247,18 +248,18 @@ func (p *printer) statement(s *syntax.Stmt, depth int) {
 	}
 	p.line = append(p.line[:0], '}')
 	p.write(depth)
-	p.out.WriteByte('\n')
+	p.out.Add("\n")
 }
 
 // write writes the current line, without its end.
 func (p *printer) write(depth int) {
-	p.out.Grow(4*depth + len(p.line) + 1) // doubles the buffer, where Write would add a quarter
+	out := p.out.Room(4*depth + len(p.line) + 1)
 	for range depth {
-		p.out.WriteString("    ")
+		out.WriteString("    ")
 	}
 	if p.ShowSecrets {
-		p.out.Write(p.line)
+		out.Write(p.line)
 	} else {
-		p.masker.Write(&p.out, p.line)
+		p.masker.Write(out, p.line)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
+	"quorate/config/internal/rope"
 	"quorate/config/internal/source"
 )
 
@@ -16,21 +17,26 @@ import (
 // repeating until nothing is rejected.
 
 // writeNodes writes the nodes that are not ignored, and appends the node of each line to lines.
-func writeNodes(b *strings.Builder, list []*node, lines []*node) []*node {
+func writeNodes(b *rope.Builder, list []*node, lines []*node) []*node {
 	for _, t := range list {
-		if t.ignored != "" {
+		switch {
+		case t.ignored != "":
 			continue
+		case t.folded != "":
+			text := strings.TrimSuffix(t.folded, "\n")
+			b.Add(text)
+			for range strings.Count(text, "\n") {
+				lines = push(lines, t)
+			}
+		case t.block:
+			b.Add(t.text, " {\n")
+			lines = writeNodes(b, t.children, push(lines, t))
+			b.Add("}")
+		default:
+			b.Add(t.text)
 		}
-		b.Grow(len(t.text) + len(" {\n}\n")) // doubles the buffer, where WriteString would add a quarter
-		b.WriteString(t.text)
+		b.Add("\n")
 		lines = push(lines, t)
-		if t.block {
-			b.WriteString(" {\n")
-			lines = writeNodes(b, t.children, lines)
-			lines = push(lines, t)
-			b.WriteByte('}')
-		}
-		b.WriteByte('\n')
 	}
 	return lines
 }
@@ -42,10 +48,10 @@ var positionInMessage = sync.OnceValue(func() *regexp.Regexp { return regexp.Mus
 const maxRounds = 20
 
 // markIgnored marks the statements that keepalived cannot use. It also returns the errors that prevent
-// keepalived from starting.
-func (im Importer) markIgnored(all []*node, id string) ([]*node, diag.Diagnostics) {
+// keepalived from starting. ok is false if a finding concerns a line of a folded service.
+func (im Importer) markIgnored(all []*node, id string) (_ []*node, _ diag.Diagnostics, ok bool) {
 	for range maxRounds {
-		var b strings.Builder
+		var b rope.Builder
 		lines := writeNodes(&b, all, nil)
 		ds := im.Lint("", source.Files{"": b.String()}, id)
 		lacks := func(d diag.Diagnostic) bool { return d.Code == "missing-keyword" }
@@ -58,13 +64,18 @@ func (im Importer) markIgnored(all []*node, id string) ([]*node, diag.Diagnostic
 				continue
 			}
 			t, column := lines[d.Line-1], int(d.Column)
+			inFolded := t.folded != ""
 			d.Message = positionInMessage().ReplaceAllStringFunc(d.Message, func(at string) string { // map to the original file
 				if n, err := strconv.Atoi(strings.Split(at, ":")[1]); err == nil && n >= 1 &&
 					n <= len(lines) {
+					inFolded = inFolded || n > 1 && lines[n-1].folded != "" && lines[n-2] == lines[n-1]
 					return " at " + lines[n-1].pos.String()
 				}
 				return at
 			})
+			if inFolded {
+				return nil, nil, false
+			}
 			d.Pos = t.pos
 			for _, line := range t.children { // the keyword is missing because its line is invalid
 				if line.ignored != "" && lacks(d) && strings.HasSuffix(line.kw, d.Keyword) {
@@ -94,11 +105,11 @@ func (im Importer) markIgnored(all []*node, id string) ([]*node, diag.Diagnostic
 			}
 		}
 		if !more {
-			return joinReplacements(all), fatal
+			return joinReplacements(all), fatal, true
 		}
 		all = insertReplacements(all, instead)
 	}
-	return joinReplacements(all), nil
+	return joinReplacements(all), nil, true
 }
 
 // keepalivedIgnores reports whether keepalived ignores the line of a diagnostic. Some of these are

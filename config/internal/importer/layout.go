@@ -8,6 +8,7 @@ import (
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
+	"quorate/config/internal/rope"
 	"quorate/config/internal/syntax"
 )
 
@@ -53,31 +54,28 @@ type original struct {
 	bySeq []*physicalLine // index 0 is unused
 	below []string        // the comments after the last statement
 	slab  slab[physicalLine]
+
+	inPlaceOf *physicalLine // of the folded service that these lines are from, if they are
+}
+
+func (o *original) reset() {
+	o.lines, o.bySeq = o.lines[:0], o.bySeq[:0]
+	o.slab.rewind()
 }
 
 var expands = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[{}])\s*(@|~|include)|\$`) })
 
-// mayExpand is a quick test that is true wherever expands matches.
-func mayExpand(code string) bool {
-	for i := range len(code) {
-		if c := code[i]; c == '@' || c == '~' || c == '$' {
-			return true
-		}
-	}
-	return strings.Contains(code, "include")
-}
-
 func (o *original) addLine(l syntax.Line) {
 	p := o.slab.next()
 	p.text, p.pos, p.comment = l.Text, l.Pos, lex.CommentStart(l.Text)
-	p.literal = !mayExpand(l.Text[:p.comment]) || !expands().MatchString(p.code())
+	p.literal = !lex.MayExpand(l.Text[:p.comment]) || !expands().MatchString(p.code())
 	o.lines = push(o.lines, p)
 }
 
 // addToken attributes the next statement or brace to the line that was read last.
 func (o *original) addToken(at diag.Pos) {
-	if o.bySeq == nil {
-		o.bySeq = []*physicalLine{nil}
+	if len(o.bySeq) == 0 {
+		o.bySeq = append(o.bySeq, nil)
 	}
 	l := o.lines[len(o.lines)-1]
 	if l.count++; l.count == 1 {
@@ -108,7 +106,9 @@ func (o *original) attachComments(kept map[string]bool) {
 			pending = append(pending, l.indent()+l.text[l.comment:])
 		}
 	}
-	o.below = pending
+	if o.below = pending; o.inPlaceOf != nil {
+		o.lines[0].above = o.inPlaceOf.above
+	}
 }
 
 // origin is a statement or brace in a director's original.
@@ -127,13 +127,14 @@ type token struct {
 	from     []origin // the first one gives the layout; empty if the originals lack the token
 	changed  bool     // its text differs from the original
 	opens    bool     // it is the { of the previous token
+	whole    bool     // it is the finished lines of a service, and its findings have positions in them
 	findings []diag.Diagnostic
 }
 
 // lineWriter writes tokens.
 type lineWriter struct {
 	name     string
-	b        strings.Builder
+	b        rope.Builder
 	lines    int
 	indents  []string // of the last token at each depth
 	findings []diag.Diagnostic
@@ -186,6 +187,10 @@ func unchanged(tokens []*token) int {
 // next writes one line, with the comments above it, and returns the number of tokens on that line.
 func (w *lineWriter) next(tokens []*token) int {
 	t := tokens[0]
+	if t.whole {
+		w.service(t)
+		return 1
+	}
 	n := unchanged(tokens)
 	copied, text := n > 0, t.text
 	if !copied {
@@ -225,7 +230,7 @@ func (w *lineWriter) next(tokens []*token) int {
 	for _, k := range tokens[:n] {
 		for _, d := range k.findings {
 			d.Pos = diag.At(w.name, w.lines, len(indent)+len(t.prefixes[len(t.prefixes)-1])+1+int(d.Column))
-			w.findings = append(w.findings, d)
+			w.report(d)
 		}
 		for len(w.indents) <= k.depth {
 			w.indents = append(w.indents, "")
@@ -233,6 +238,29 @@ func (w *lineWriter) next(tokens []*token) int {
 		w.indents[k.depth] = indent
 	}
 	return n
+}
+
+// service writes a whole token, with the comments above it.
+func (w *lineWriter) service(t *token) {
+	var above [][]string
+	for _, o := range t.from {
+		if l := o.line(); l.above != nil {
+			above, l.above = append(above, l.above), nil
+		}
+	}
+	w.comments(above)
+	for _, d := range t.findings {
+		d.Pos = diag.At(w.name, w.lines+int(d.Line), int(d.Column))
+		w.report(d)
+	}
+	for line := range strings.Lines(t.text) {
+		w.write(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"))
+	}
+}
+
+func (w *lineWriter) report(d diag.Diagnostic) {
+	d.Keyword = strings.Clone(d.Keyword) // it must not keep the original file in memory
+	w.findings = append(w.findings, d)
 }
 
 // indent returns the original indentation of a token that started its line, and otherwise one that
@@ -269,10 +297,7 @@ func (w *lineWriter) comments(lists [][]string) {
 }
 
 func (w *lineWriter) write(parts ...string) {
-	for _, part := range parts {
-		w.b.Grow(len(part) + 1) // doubles the buffer, where WriteString would add a quarter
-		w.b.WriteString(part)
-	}
-	w.b.WriteByte('\n')
+	w.b.Add(parts...)
+	w.b.Add("\n")
 	w.lines++
 }

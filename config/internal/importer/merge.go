@@ -24,6 +24,8 @@ type Importer struct {
 	Lint func(main string, src source.Source, id string) diag.Diagnostics
 	// Render validates a configuration for several directors and compares them.
 	Render func(main string, src source.Source, ids []string) diag.Diagnostics
+	// NoFolding gives every statement a node; see fold.go. Tests compare the results.
+	NoFolding bool
 }
 
 // LeftOut is the diagnostic code for a line that keepalived ignores and Merge commented out.
@@ -44,7 +46,7 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 	nodes = slices.Clone(nodes)
 	slices.Sort(nodes)
 	s := &diag.Sink{}
-	m := &merger{nodes: nodes, Sink: s, name: name, originals: make([]*original, len(nodes))}
+	m := &merger{nodes: nodes, Sink: s, name: name, schema: im.Schema, originals: make([]*original, len(nodes))}
 	var files []version               // each director's file, as a block
 	ids := map[string][]syntax.Word{} // config IDs in each director's conditions
 	known := slices.Clone(nodes)
@@ -66,21 +68,11 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 			d.Hint = "check the imported settings: keepalived may have read this file differently"
 			s.Add(d)
 		}
-		all, found := in.trees, in.errors
-		if !in.plain &&
-			!slices.ContainsFunc(found, func(d diag.Diagnostic) bool { return d.Code != "undefined-variable" }) {
-			var fatal diag.Diagnostics
-			if all, fatal = im.markIgnored(all, n); len(fatal) == 0 {
-				found = nil
-			} else if len(found) == 0 {
-				found = fatal // otherwise the undefined variables are the cause: the file is a template
-			}
-		}
-		for _, d := range found {
+		for _, d := range in.errors {
 			d.Nodes = []string{n}
 			s.Add(d)
 		}
-		files = append(files, version{i, &node{children: all}})
+		files = append(files, version{i, &node{children: in.trees}})
 	}
 	if s.List.HasErrors() {
 		s.List.Sort()
@@ -88,7 +80,8 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 	}
 	m.reportUnknownIDs(mains, ids, known)
 	m.level(files, 0)
-	text, findings := writeTokens(name, m.tokens, m.originals)
+	text, findings := writeTokens(name, m.tokens, append(m.originals, m.unfolded...))
+	*m = merger{sharedSource: m.sharedSource} // Render needs the memory
 	for _, d := range findings {
 		s.Add(d)
 	}
@@ -111,28 +104,48 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 	return text, ds
 }
 
-// read reads the file of a director, under the config ID that it has used so far. It refuses a file that
-// exceeds a limit or was damaged by copying.
+// read reads the file of a director, under the config ID that it has used so far, and marks what keepalived
+// ignores. It refuses a file that is no configuration, exceeds a limit, was damaged by copying or has an
+// include that cannot be read.
 func (im Importer) read(main string, src source.Source, director string) (in imported, id string,
 	refused diag.Diagnostics) {
 	var found diag.Diagnostics
 	as := func(id string) diag.Diagnostics {
 		found = im.Lint(main, src, id)
-		if over := found.Oversized(); over != nil {
-			return over
+		if refused := diag.Refused(found); refused != nil {
+			return refused
 		}
-		in = im.readAsKeepalived(main, src, id)
+		s := newScanner(im.Schema)
+		s.folding = im.newFolding(found)
+		in = s.read(main, src, id)
 		return in.errors.Oversized()
 	}
 	refused = as(director)
 	if id = configID(director, main, in.ids); refused == nil && id != director {
 		refused = as(id)
 	}
-	in.plain = in.plain && len(in.errors) == 0 && !slices.ContainsFunc(found, keepalivedIgnores)
+	plain := in.plain && len(in.errors) == 0 && !slices.ContainsFunc(found, keepalivedIgnores)
 	if refused == nil {
 		refused = paste.Damage(found)
 	}
-	return in, id, refused
+	for _, d := range in.unread { // keepalived runs as root, and has probably read the file
+		d.Severity = diag.Error
+		refused = append(refused, d)
+	}
+	if len(refused) > 0 || plain ||
+		slices.ContainsFunc(in.errors, func(d diag.Diagnostic) bool { return d.Code != "undefined-variable" }) {
+		return in, id, refused
+	}
+	trees, fatal, ok := im.markIgnored(in.trees, director)
+	if !ok {
+		im.NoFolding = true
+		return im.read(main, src, director)
+	}
+	// If keepalived does not start, undefined variables are the cause: the file is a template.
+	if in.trees = trees; len(fatal) == 0 || len(in.errors) == 0 {
+		in.errors = fatal
+	}
+	return in, id, nil
 }
 
 // referToLeftOut changes the hint for a missing keyword if the block has that keyword in a line that was
@@ -211,6 +224,11 @@ type merger struct {
 	*diag.Sink
 	nodes []string
 	name  string
+
+	schema   *schema.Schema
+	inner    *merger     // merges the folded services that differ
+	scanners []*scanner  // of an inner merger; parallel to nodes
+	unfolded []*original // the lines of the folded services whose statements are in tokens
 
 	originals  []*original // parallel to nodes
 	tokens     []*token
@@ -304,6 +322,10 @@ func align(blocks []version) (settings [][]version) {
 // slot merges the directors' versions of one setting. here is the number of directors that have the
 // enclosing block.
 func (m *merger) slot(have []version, here, depth int) {
+	if slices.ContainsFunc(have, isFolded) {
+		m.foldedService(have)
+		return
+	}
 	first := have[0].node
 	if first.ignored != "" {
 		m.leftOut(have, depth)

@@ -31,6 +31,8 @@ type node struct {
 	hint      string // how to fix the line, if it is ignored
 
 	note string // follows ignored: how an unknown block shifts the braces
+
+	folded string // the whole text of a service, which then has no text and no children; see fold.go
 }
 
 // process nests statements as one of keepalived's processes does. Each

@@ -21,6 +21,7 @@ type scanner struct {
 	sink      *diag.Sink
 	processes []*process
 	original  original
+	folding   *folding // nil if no service is folded
 
 	seq  int         // number of the current statement or brace
 	last syntax.Stmt // the reader may still fill in its Rest
@@ -32,16 +33,43 @@ type scanner struct {
 	texts strings.Builder // holds the texts of many nodes
 }
 
+func newScanner(keywords *schema.Schema) *scanner {
+	s := &scanner{schema: keywords, sink: &diag.Sink{}}
+	for _, name := range processes {
+		s.processes = append(s.processes, &process{scanner: s, name: name, stack: []processLevel{{in: keywords.Root}}})
+	}
+	return s
+}
+
+// reset prepares s for another text. The nodes and lines of the last one become invalid.
+func (s *scanner) reset() {
+	*s.sink = diag.Sink{}
+	s.seq, s.ignored, s.ignoredSeq = 0, 0, 0
+	s.nodes.rewind()
+	s.original.reset()
+	for _, p := range s.processes {
+		*p = process{scanner: s, name: p.name, stack: p.stack[:1], top: p.top[:0]}
+	}
+}
+
 // slab allocates values in batches, because a large file needs a million of them.
-type slab[T any] []T
+type slab[T any] struct {
+	batch []T
+	used  int
+}
 
 func (s *slab[T]) take(n int) []T {
-	if len(*s) < n {
-		*s = make([]T, max(n, 256))
+	if len(s.batch)-s.used < n {
+		s.batch, s.used = make([]T, max(n, min(2*len(s.batch)+8, 256))), 0
 	}
-	out := (*s)[:n:n]
-	*s = (*s)[n:]
-	return out
+	s.used += n
+	return s.batch[s.used-n : s.used : s.used]
+}
+
+// rewind makes the last batch available again.
+func (s *slab[T]) rewind() {
+	clear(s.batch[:s.used])
+	s.used = 0
 }
 
 func (s *slab[T]) next() *T { return &s.take(1)[0] }
@@ -129,18 +157,19 @@ type imported struct {
 	original *original
 	errors   diag.Diagnostics // syntax errors, including undefined variables, whose braces open and close blocks
 	notes    diag.Diagnostics // about the encoding of files
+	unread   diag.Diagnostics // about the included files that could not be read
 	ids      []syntax.Word    // config IDs in conditions
 	// plain is set if keepalived and quorate are known to nest and accept the same statements.
 	plain bool
 }
 
-// readAsKeepalived reads a configuration as each of keepalived's processes does, and combines the results.
-func (im Importer) readAsKeepalived(main string, src source.Source, id string) (in imported) {
-	s := &scanner{schema: im.Schema, sink: &diag.Sink{}}
-	for _, name := range processes {
-		s.processes = append(s.processes, &process{scanner: s, name: name, stack: []processLevel{{in: im.Schema.Root}}})
+// read reads a configuration as each of keepalived's processes does, and combines the results.
+func (s *scanner) read(main string, src source.Source, id string) (in imported) {
+	var offer syntax.Offer
+	if s.folding != nil {
+		offer = s.fold
 	}
-	res := syntax.Scan(syntax.Input{Main: main, Source: src, ConfigID: id, Sink: s.sink}, s)
+	res := syntax.Scan(syntax.Input{Main: main, Source: src, ConfigID: id, Sink: s.sink}, s, offer)
 	s.settleAll()
 	in.ids, in.original = res.ConfigIDs, &s.original
 	for _, d := range s.sink.List {
@@ -148,6 +177,8 @@ func (im Importer) readAsKeepalived(main string, src source.Source, id string) (
 			in.errors = append(in.errors, d)
 		} else if d.Code == diag.CodeEncoding {
 			in.notes = append(in.notes, d)
+		} else if d.Code == diag.CodeIncludeUnreadable {
+			in.unread = append(in.unread, d)
 		}
 	}
 	if !res.Complete && len(in.errors) > 0 {
@@ -161,7 +192,7 @@ func (im Importer) readAsKeepalived(main string, src source.Source, id string) (
 	if s.ignored > 0 {
 		taken := make([]bool, s.seq+1)
 		markUsed(in.trees, taken)
-		in.trees = im.dedupIgnored(in.trees, taken)
+		in.trees = s.dedupIgnored(in.trees, taken)
 	}
 	return in
 }
@@ -184,9 +215,9 @@ func markUsed(list []*node, used []bool) {
 
 // dedupIgnored removes the ignored nodes that another process uses or has already reported, which are
 // those in taken. It adds hints to the others.
-func (im Importer) dedupIgnored(list []*node, taken []bool) []*node {
+func (s *scanner) dedupIgnored(list []*node, taken []bool) []*node {
 	return slices.DeleteFunc(list, func(t *node) bool {
-		t.children = im.dedupIgnored(t.children, taken)
+		t.children = s.dedupIgnored(t.children, taken)
 		if t.ignored == "" {
 			return false
 		}
@@ -194,7 +225,7 @@ func (im Importer) dedupIgnored(list []*node, taken []bool) []*node {
 			return true
 		}
 		if taken[t.seq] = true; t.misspelt {
-			if n, ok := im.Schema.Nearest(t.path, t.kw); ok {
+			if n, ok := s.schema.Nearest(t.path, t.kw); ok {
 				t.hint = "did you mean " + n + "?"
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
+	"quorate/config/internal/rope"
 	"quorate/config/internal/source"
 	"quorate/config/internal/syntax"
 )
@@ -26,21 +27,21 @@ func Skips(found diag.Diagnostics) bool { return slices.ContainsFunc(found, keep
 func (im Importer) Usable(main string, src source.Source, id string, found diag.Diagnostics) (lines []syntax.Line,
 	ds diag.Diagnostics) {
 	badInclude := func(d diag.Diagnostic) bool { return d.Severity == diag.Error && syntax.IsInclude(d.Keyword) }
-	if found.Oversized() != nil || slices.ContainsFunc(found, badInclude) { // only Lint knows include_check
+	if diag.Refused(found) != nil || slices.ContainsFunc(found, badInclude) { // only Lint knows include_check
 		return nil, nil
 	}
-	in := im.readAsKeepalived(main, src, id)
+	in := newScanner(im.Schema).read(main, src, id)
 	if slices.ContainsFunc(in.errors, func(d diag.Diagnostic) bool { return d.Code != "undefined-variable" }) {
 		return nil, in.errors
 	}
-	all, fatal := im.markIgnored(in.trees, id)
+	all, fatal, _ := im.markIgnored(in.trees, id)
 	if len(fatal) > 0 {
 		if len(in.errors) > 0 { // the undefined variables are the cause
 			return nil, in.errors
 		}
 		return nil, fatal
 	}
-	var b strings.Builder
+	var b rope.Builder
 	nodes := writeNodes(&b, all, nil)
 	for text := range strings.Lines(b.String()) {
 		lines = append(lines, syntax.Line{Text: strings.TrimSuffix(text, "\n"), Pos: nodes[len(lines)].pos})

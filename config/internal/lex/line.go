@@ -152,5 +152,15 @@ func IsRepetition(text string) bool {
 	return word == "~LST" || word == "~SEQ" || word == "~SEQx"
 }
 
+// MayExpand is a quick test that is true for every line with a condition, variable, repetition or include.
+func MayExpand(code string) bool {
+	for i := range len(code) {
+		if c := code[i]; c == '@' || c == '~' || c == '$' {
+			return true
+		}
+	}
+	return strings.Contains(code, "include")
+}
+
 // ServiceKeyword opens a service. Large files consist almost entirely of such blocks.
 const ServiceKeyword = "virtual_server"

@@ -66,7 +66,7 @@ func (r *reader) open(name string, from diag.Pos, parent *frame) error {
 		r.stop()
 		return nil
 	}
-	if !r.checkFile(name, data, form) {
+	if !r.checkFile(name, data, form, parent == nil) {
 		r.stop()
 		return nil
 	}
@@ -83,12 +83,19 @@ func (r *reader) tooLarge(name string, from diag.Pos) {
 }
 
 // checkFile reports problems with a file as a whole. It returns false if the file cannot be read.
-func (r *reader) checkFile(name, text string, form textfile.Form) bool {
+func (r *reader) checkFile(name, text string, form textfile.Form, main bool) bool {
 	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") ||
 		strings.HasPrefix(text, "\x00\x00\xfe\xff") {
 		r.sink.Errorf(diag.At(name, 1, 0), "bad-byte", "", "save the file as UTF-8",
 			"the file is UTF-32 or damaged UTF-16, and cannot be read")
 		return false
+	}
+	if main && r.tree != nil { // keepalived skips the stray files that an include matches
+		if kind, hint := foreignKind(text, r.tree.schema); kind != "" {
+			r.sink.Errorf(diag.At(name, 0, 0), diag.CodeNotConfiguration, "", hint,
+				"this is not a keepalived configuration: it looks like %s", kind)
+			return false
+		}
 	}
 	if r.out.AtTopLevel() && paste.HasLineNumbers(text) {
 		r.sink.Errorf(diag.At(name, 0, 0), diag.CodeLineNumbers, "", paste.LineNumbersHint(text, form),

@@ -20,7 +20,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 	for what, limit := range map[string]any{
 		"all of its includes": size, "each time it is included)": maxFiles, "Nesting of includes": maxIncludeDepth,
 		"Nesting of blocks": MaxDepth, "Nesting of variables": maxVariableDepth,
-		"variables are expanded": fmt.Sprint(maxLine>>10, " KiB"), "and repetitions": fmt.Sprint(maxExpansion>>20, " MiB"),
+		"variables are expanded": fmt.Sprint(MaxLine>>10, " KiB"), "and repetitions": fmt.Sprint(maxExpansion>>20, " MiB"),
 		"repeated lines": maxSubstitutions, "`~SEQ`": maxRepetitions,
 		"braces, counted together": maxPieces, "one top-level block": maxBlock,
 	} {

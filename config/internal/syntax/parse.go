@@ -73,10 +73,14 @@ type Handler interface {
 	AtTopLevel() bool
 }
 
+// Offer receives the text of a virtual_server block without directives, which starts at a position. If it
+// returns true, the block is not read.
+type Offer func(block string, at diag.Pos) bool
+
 // Scan expands a configuration like Parse, but leaves the nesting of blocks to h. As in keepalived,
-// the braces of an undefined ${NAME} count as block braces.
-func Scan(in Input, h Handler) Result {
-	r := &reader{src: in.Source, id: in.ConfigID, sink: in.Sink, out: h}
+// the braces of an undefined ${NAME} count as block braces. offer may be nil.
+func Scan(in Input, h Handler, offer Offer) Result {
+	r := &reader{src: in.Source, id: in.ConfigID, sink: in.Sink, out: h, offer: offer}
 	r.readMain(in.Main)
 	return r.result()
 }
@@ -93,7 +97,7 @@ const (
 	maxBlock          = 1_000_000  // statements in one top-level block, which are all in memory
 	maxIncludeDepth   = 16
 	MaxDepth          = 32        // nesting of blocks
-	maxLine           = 64 << 10  // one line after substitution
+	MaxLine           = 64 << 10  // one line after substitution
 	maxExpansion      = 32 << 20  // bytes produced by variables
 	maxSubstitutions  = 1_000_000 // uses of variables
 	maxRepetitions    = 200_000   // values of one ~SEQ

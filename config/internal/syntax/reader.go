@@ -17,6 +17,8 @@ type reader struct {
 	out  Handler
 	tree *builder // same as out in Parse; nil in Scan
 
+	offer Offer // nil in Parse
+
 	frames   []*frame
 	vars     map[string]*variable
 	ids      []Word            // see Result.ConfigIDs
@@ -97,6 +99,9 @@ func (r *reader) run() {
 		if f.body == nil && r.opt.Skip != nil && r.skipService(f) {
 			continue
 		}
+		if f.body == nil && r.offer != nil && r.offerService(f) {
+			continue
+		}
 		if f.body == nil && !r.opt.NoFastPath && r.fast(f) {
 			if r.sink.Full() {
 				r.stop()
@@ -125,9 +130,9 @@ func (r *reader) checkLine(l Line) bool {
 			return false
 		}
 	}
-	if len(l.Text) > maxLine {
+	if len(l.Text) > MaxLine {
 		r.sink.Errorf(l.Pos, "line-too-long", "", "split the line",
-			"the line is too long: it has %d bytes; at most %d are read", len(l.Text), maxLine)
+			"the line is too long: it has %d bytes; at most %d are read", len(l.Text), MaxLine)
 		return false
 	}
 	if len(l.Text) > maxKeepalivedLine {

@@ -63,6 +63,43 @@ func plainBlockLen(text string) int {
 	return end
 }
 
+// offerService skips the service that starts on the next line, if reader.offer accepts it.
+func (r *reader) offerService(f *frame) bool {
+	if !startsService(strings.TrimLeft(f.data, lex.Blanks)) {
+		return false
+	}
+	n := literalBlockLen(f.data)
+	if n == 0 || !r.offer(f.data[:n], diag.Pos{File: f.name, Line: f.lineno + 1}) {
+		return false
+	}
+	f.lineno += int32(strings.Count(f.data[:n], "\n"))
+	f.data = f.data[n:]
+	return true
+}
+
+// literalBlockLen is like plainBlockLen, but allows comments and quotes. It returns 0 if another service
+// starts before the block ends.
+func literalBlockLen(text string) (n int) {
+	depth := 0
+	for line := range strings.Lines(text) {
+		code := strings.TrimLeft(line, lex.Blanks)
+		code = code[:lex.CommentStart(code)]
+		if lex.MayExpand(code) || n > 0 && startsService(code) {
+			return 0
+		}
+		closes := false
+		lex.EachBrace(code, func(i int) {
+			if depth++; code[i] == '}' {
+				depth, closes = depth-2, true
+			}
+		})
+		if n += len(line); closes && depth <= 0 {
+			return n
+		}
+	}
+	return 0
+}
+
 // Digest identifies the text of a block.
 type Digest struct {
 	sum         [2]uint64

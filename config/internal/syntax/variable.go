@@ -221,9 +221,9 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 				r.expandedTooMuch(pos, name)
 				return Line{}, false, false
 			}
-			if len(text)+len(value) > maxLine {
+			if len(text)+len(value) > MaxLine {
 				r.sink.Errorf(pos, "expansion-too-large", "$"+name, "shorten the values",
-					"the line exceeds %d bytes when $%s is expanded", maxLine, name)
+					"the line exceeds %d bytes when $%s is expanded", MaxLine, name)
 				return Line{}, false, false
 			}
 			v := Line{Text: value, at: make([]diag.Pos, len(value))}
