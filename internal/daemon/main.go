@@ -25,6 +25,7 @@ import (
 	"quorate/internal/buildinfo"
 	"quorate/internal/dropin"
 	"quorate/internal/manpage"
+	"quorate/internal/memcap"
 	"quorate/internal/sibling"
 	"quorate/node/host"
 	"quorate/node/host/conffile"
@@ -47,6 +48,8 @@ const (
 
 // settings is what the command line says.
 type settings struct {
+	memory memcap.Cap
+
 	file      string // -f; empty: a cluster member
 	node      string // -i: config-id
 	stateDir  string
@@ -89,7 +92,7 @@ type ClusterOptions struct {
 
 // Main is the whole program. Only the one that runs the cluster worker has it.
 func Main(cluster Cluster) {
-	cmd := command(cluster)
+	cmd := command(cluster, memcap.Init())
 	if err := cmd.Execute(); err != nil {
 		var exit *exitError
 		if errors.As(err, &exit) {
@@ -113,10 +116,10 @@ func (e *exitError) Error() string { return fmt.Sprintf("exit status %d: %v", e.
 func (e *exitError) Unwrap() error { return e.err }
 
 // Command is the command line of clusterd, for its manual page.
-func Command() *cobra.Command { return command(nil) }
+func Command() *cobra.Command { return command(nil, memcap.Cap{}) }
 
-func command(cluster Cluster) *cobra.Command {
-	s := settings{cluster: cluster}
+func command(cluster Cluster, memory memcap.Cap) *cobra.Command {
+	s := settings{cluster: cluster, memory: memory}
 	cmd := &cobra.Command{
 		Use:   "clusterd",
 		Short: "run VRRP, health checks and IPVS on an LVS director",
@@ -201,7 +204,14 @@ func run(cmd *cobra.Command, s *settings) error {
 	}
 	if s.test {
 		s.file = cmp.Or(s.file, defaultFile)
-		return test(s)
+		switch status, done, err := s.memory.Delegate(ctx); {
+		case !done:
+			return test(s)
+		case err != nil:
+			return fmt.Errorf("%w; %s", err, memcap.Remedy)
+		default:
+			return &exitError{status, nil}
+		}
 	}
 	if err := s.checkMetricsAddress(); err != nil {
 		return err
