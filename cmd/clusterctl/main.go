@@ -12,6 +12,7 @@ import (
 	"quorate/internal/buildinfo"
 	"quorate/internal/console"
 	"quorate/internal/daemon"
+	"quorate/internal/memcap"
 )
 
 func main() {
@@ -30,10 +31,11 @@ func main() {
 }
 
 func realMain() int {
+	limit := memcap.Init()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	code := make(chan int, 1)
-	go func() { code <- execute(ctx, os.Args[1:], console.Std()) }()
+	go func() { code <- executeWithin(ctx, limit, os.Args[1:], console.Std()) }()
 	select {
 	case c := <-code:
 		return c

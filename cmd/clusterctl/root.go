@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"quorate/api"
 	"quorate/cmd/clusterctl/internal/accesscmd"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/configcmd"
@@ -22,12 +24,43 @@ import (
 	"quorate/internal/buildinfo"
 	"quorate/internal/console"
 	"quorate/internal/manpage"
+	"quorate/internal/memcap"
 )
 
 // execute runs one command line and returns the exit code.
 func execute(ctx context.Context, args []string, s console.Streams) int {
+	return executeWithin(ctx, memcap.Cap{}, args, s)
+}
+
+// executeWithin is execute for this process's own command line and streams, under its memory limit.
+func executeWithin(ctx context.Context, limit memcap.Cap, args []string, s console.Streams) int {
 	c := &cli.Session{Console: console.Console{Streams: s}}
-	return c.Execute(ctx, newRoot(c), args)
+	root := newRoot(c)
+	for _, cmd := range root.Commands() {
+		if slices.Contains(readsConfiguration, cmd.Name()) {
+			delegate(cmd, limit)
+		}
+	}
+	return c.Execute(ctx, root, args)
+}
+
+// readsConfiguration lists the commands whose memory grows with the size of a configuration.
+var readsConfiguration = []string{"check", "debug", "diff", "doctor", "edit", "fmt", "get", "import", "lsp", "probe",
+	"push", "render"}
+
+// delegate makes cmd fail with an error instead of a crash if it exceeds the memory limit.
+func delegate(cmd *cobra.Command, limit memcap.Cap) {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch status, done, err := limit.Delegate(cmd.Context()); {
+		case !done:
+			return run(cmd, args)
+		case err != nil:
+			return api.Errorf(api.CodeUsage, "%v", err).WithHint(memcap.Remedy)
+		default:
+			return console.ExitCode(status)
+		}
+	}
 }
 
 // newRoot assembles the command tree.

@@ -45,7 +45,7 @@ func Check(main string, src config.Source, node string, nodes []string) (ds conf
 }
 
 // Read is Check that also returns the configuration of each director. Its virtual servers may be
-// left out (config.Options.NoServices).
+// left out or share their checks (config.Options).
 func Read(main string, src config.Source, node string, nodes []string) (trees map[string]*config.Config,
 	ds config.Diagnostics, as []string) {
 	if len(nodes) == 0 {
@@ -67,7 +67,7 @@ func Read(main string, src config.Source, node string, nodes []string) (trees ma
 		slices.Sort(ids)
 		nodes, as = ids, ids
 	}
-	trees, ds = config.Render(main, src, nodes)
+	trees, ds = (&config.Renderer{ShareChecks: true}).RenderOn(main, src, nodes, nil)
 	for _, n := range nodes {
 		ds = withParts(ds, trees[n])
 	}

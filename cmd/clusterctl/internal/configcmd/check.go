@@ -17,7 +17,7 @@ import (
 )
 
 // collectLess makes the garbage collector run less often, until restore is called. That costs little
-// memory: check holds only the file and one service, and diff and import keep most of what they allocate.
+// memory, because check holds only the file and one service.
 func collectLess() (restore func()) {
 	before := debug.SetGCPercent(400)
 	return func() { debug.SetGCPercent(before) }
@@ -161,8 +161,8 @@ includes are kept. Passwords are masked when the output is a terminal.`,
 				if err != nil {
 					return console.Usagef("cannot read the configuration: %v", err)
 				}
-				text, exceeded := config.FormatFile(name, string(b))
-				if err := input.Refuse(c, exceeded, src); err != nil {
+				text, refused := config.FormatFile(name, string(b))
+				if err := input.Refuse(c, refused, src); err != nil {
 					return err
 				}
 				switch same := text == string(b); {

@@ -1,7 +1,7 @@
 package configcmd
 
 import (
-	"cmp"
+	"bufio"
 	"context"
 	"maps"
 	"slices"
@@ -20,7 +20,8 @@ import (
 
 func Diff(c *cli.Session) *cobra.Command {
 	var node string
-	var textOnly, planOnly, exitCode bool
+	var show shown
+	var exitCode bool
 	var gen int64
 	cmd := &cobra.Command{
 		Use:   "diff [OLD] NEW | diff --gen N [M]",
@@ -46,7 +47,6 @@ With --exit-code, the exit code is 0 for equal configurations, 1 for different
 ones, and 2 or more for errors. Comments and layout are ignored. Without --node,
 --exit-code compares all directors, and shows the first one that differs.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			defer collectLess()()
 			ctx := cmd.Context()
 			if exitCode {
 				defer func() { err = reserveStatus1(err) }()
@@ -59,36 +59,12 @@ ones, and 2 or more for errors. Comments and layout are ignored. Without --node,
 			if err != nil {
 				return err
 			}
+			old = old.SharingChecks()
 			now = now.Beside(old)
-			if !exitCode {
-				as := directorOrHost(ctx, c, node, old, now)
-				return showDiff(c, old, now, config.Options{ConfigID: as}, textOnly, planOnly)
+			if exitCode {
+				return diffWithExitCode(ctx, c, old, now, node, show)
 			}
-			as, unnamed := input.Director(ctx, c, node, old, now)
-			for _, f := range []input.Config{old, now} {
-				if err := f.WithinLimits(c, as); err != nil {
-					return err
-				}
-			}
-			if unnamed != nil { // a pipeline's host: start with a director that the files name
-				as = cmp.Or(append(changedFor(old, now, as, nil), as)...)
-			}
-			affected := firstAffected(ctx, c, old, now, as, node == "")
-			found := now.Read(cmp.Or(affected, as)).Diagnostics()
-			found = slices.DeleteFunc(found, func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
-			if affected != "" && affected != otherDirectors && found.HasErrors() {
-				return input.Invalid(c, found, now.Source, "")
-			}
-			if affected != "" && (affected != as || unnamed != nil) && c.Output == "table" {
-				console.Say(c.Out, "changes for director %s:\n", console.Clean(affected))
-			}
-			if affected != "" || c.Output == "json" {
-				err = showDiff(c, old, now, config.Options{ConfigID: cmp.Or(affected, as)}, textOnly, planOnly)
-			}
-			if err == nil && affected != "" {
-				return console.ExitCode(1)
-			}
-			return err
+			return showDiff(c, old, now, directorOrHost(ctx, c, node, old, now), show)
 		},
 	}
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 1 if there are differences, like git diff")
@@ -96,8 +72,8 @@ ones, and 2 or more for errors. Comments and layout are ignored. Without --node,
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().Int64Var(&gen, "gen", 0, "compare generation `N`")
 	c.CompleteFlag(cmd, "gen", cli.GenerationNumbers)
-	cmd.Flags().BoolVar(&textOnly, "text", false, "show only the changed lines")
-	cmd.Flags().BoolVar(&planOnly, "plan", false, "show only the effects")
+	cmd.Flags().BoolVar(&show.textOnly, "text", false, "show only the changed lines")
+	cmd.Flags().BoolVar(&show.planOnly, "plan", false, "show only the effects")
 	return cmd
 }
 
@@ -133,29 +109,32 @@ func changedFor(old, now input.Config, as string, shown []diff.Change) []string 
 		known[c] = true
 	}
 	return slices.DeleteFunc(names, func(name string) bool {
-		return !slices.ContainsFunc(diff.Of(old.Read(name).Config, now.Read(name).Config),
+		return !slices.ContainsFunc(changesBetween(old.Read(name).Config, now.Read(name).Config),
 			func(c diff.Change) bool { return !known[c] })
 	})
 }
 
-// warnSkippedIncludes reports the includes of a local file that are missing from a comparison.
+// skippedIncludes returns the findings about the includes of a local file that were not read.
+func skippedIncludes(f input.Config, ds config.Diagnostics) config.Diagnostics {
+	return slices.DeleteFunc(slices.Clone(ds), func(d config.Diagnostic) bool {
+		return f.Stored() || d.Code != "include-no-match" && d.Code != includeUnreadable
+	})
+}
+
+const includeUnreadable = "include-unreadable"
+
+// warnSkippedIncludes reports the includes of a local file that are missing from a result.
 // It returns whether there are any.
-func warnSkippedIncludes(c *cli.Session, s input.Config, ds config.Diagnostics) (skipped bool) {
-	if _, stored := s.Source.(config.Files); stored {
-		return false // a generation has all of its files
-	}
-	for _, d := range ds {
-		if d.Code != "include-no-match" && d.Code != "include-unreadable" {
-			continue
-		}
-		skipped = true
-		console.Say(c.Err, "clusterctl: %s: the included path %s; the comparison may be incomplete\n",
-			console.Clean(d.Pos.String()), console.Clean(d.Message))
+func warnSkippedIncludes(c *cli.Session, f input.Config, ds config.Diagnostics, result string) bool {
+	skipped := skippedIncludes(f, ds)
+	for _, d := range skipped {
+		console.Say(c.Err, "clusterctl: %s: the included path %s; %s may be incomplete\n",
+			console.Clean(d.Pos.String()), console.Clean(d.Message), result)
 		if d.Hint != "" {
 			console.Say(c.Err, "  hint: %s\n", console.Clean(d.Hint))
 		}
 	}
-	return skipped
+	return len(skipped) > 0
 }
 
 // unmasked returns a generation with the passwords that a director reads in now: only an admin gets the
@@ -171,59 +150,93 @@ func unmasked(old, now input.Config, director string) input.Config {
 	return input.New(old.Name, old.Main, config.Unmask(g, read.Files)).Beside(now)
 }
 
-func showDiff(c *cli.Session, old, now input.Config, opt config.Options, textOnly, planOnly bool) error {
-	is, err := expand(c, now, opt.ConfigID, config.PrintOptions{})
-	if err != nil {
-		return err
-	}
-	old = unmasked(old, now, opt.ConfigID)
-	was, err := expand(c, old, opt.ConfigID, config.PrintOptions{})
-	if err != nil {
-		return err
-	}
-	a, b := old.Read(opt.ConfigID), now.Read(opt.ConfigID)
-	ads, bds := a.Diagnostics(), b.Diagnostics()
-	skippedOld, skippedNew := warnSkippedIncludes(c, old, ads), warnSkippedIncludes(c, now, bds)
-	changes := diff.Of(a.Config, b.Config)
-	text := textdiff.Unified(old.Name, now.Name, was, is)
-	if c.Output == "json" {
-		if changes == nil {
-			changes = []diff.Change{}
+// shown selects the parts of diff's text output.
+type shown struct{ textOnly, planOnly bool }
+
+// comparison is how two configurations differ for one director.
+type comparison struct {
+	found   [2]config.Diagnostics // of the old and the new one, without those about masked passwords
+	faulty  [2]bool               // see countsErrors
+	changes []diff.Change
+	others  []string // see changedFor
+	text    string
+}
+
+// compare first compares the settings and then the texts, so that it never has both in memory.
+func compare(c *cli.Session, old, now input.Config, director string, withOthers bool) (comparison, error) {
+	var out comparison
+	files := [2]input.Config{old, now}
+	for i, f := range files {
+		if err := f.Complete(c, director); err != nil {
+			return out, err
 		}
-		return c.Print(map[string]any{"node": opt.ConfigID, "changes": changes, "text": text}, nil)
+		out.found[i], out.faulty[i] = findings(f, director), countsErrors(f, director)
 	}
-	for _, x := range []struct {
-		name string
-		ds   config.Diagnostics
-	}{{old.Name, ads}, {now.Name, bds}} {
-		x.ds = slices.DeleteFunc(x.ds, func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
-		if n := x.ds.Count(config.Error); n > 0 {
+	out.changes = changesBetween(old.Read(director).Config, now.Read(director).Config)
+	if withOthers {
+		out.others = changedFor(old, now, director, out.changes)
+	}
+	old.Forget()
+	now.Forget()
+	var texts [2]string
+	for i, f := range files {
+		var ds config.Diagnostics
+		texts[i], ds = config.Print(f.Main, f.Source, config.Options{ConfigID: director}, config.PrintOptions{})
+		if err := input.Refuse(c, ds.Oversized(), f.Source); err != nil {
+			return out, err
+		}
+	}
+	out.text = textdiff.Unified(old.Name, now.Name, texts[0], texts[1])
+	return out, nil
+}
+
+func showDiff(c *cli.Session, old, now input.Config, director string, show shown) error {
+	old = unmasked(old, now, director)
+	found, err := compare(c, old, now, director, c.Output == "table" && !show.textOnly)
+	if err != nil {
+		return err
+	}
+	skipped := false
+	for i, f := range []input.Config{old, now} {
+		ds := found.found[i]
+		if found.faulty[i] && len(found.changes) == 0 && found.text == "" { // it must not pass for "no difference"
+			return input.Invalid(c, ds, f.Source, "")
+		}
+		skipped = warnSkippedIncludes(c, f, ds, "the comparison") || skipped
+		if ds.HasErrors() {
 			console.Say(c.Err,
 				"clusterctl: %s has %s; comparing only the valid parts (for details: clusterctl check)\n",
-				console.Clean(x.name), strings.SplitN(api.Findings(x.ds), ",", 2)[0])
+				console.Clean(f.Name), strings.SplitN(api.Findings(ds), ",", 2)[0])
 		}
 	}
-	if !textOnly {
-		if len(changes) == 0 {
+	if c.Output == "json" {
+		if found.changes == nil {
+			found.changes = []diff.Change{}
+		}
+		return printObject(c, map[string]any{"node": director, "changes": found.changes, "text": found.text})
+	}
+	out := bufio.NewWriter(c.Out)
+	if !show.textOnly {
+		if len(found.changes) == 0 {
 			caveat := ""
-			if skippedOld || skippedNew {
+			if skipped {
 				caveat = ", but some includes were not compared"
 			}
-			console.Say(c.Out, "nothing changes for director %s%s\n", console.Clean(opt.ConfigID), caveat)
+			console.Say(out, "nothing changes for director %s%s\n", console.Clean(director), caveat)
 		}
-		for _, x := range changes {
-			console.Say(c.Out, "%s\n", console.Clean(x.String()))
+		for _, x := range found.changes {
+			console.Say(out, "%s\n", console.Clean(x.String()))
 		}
-		for _, name := range changedFor(old, now, opt.ConfigID, changes) {
-			console.Say(c.Out, "director %s has changes that are not shown above; to see them, "+
+		for _, name := range found.others {
+			console.Say(out, "director %s has changes that are not shown above; to see them, "+
 				"add --node %[1]s\n", console.Clean(name))
 		}
 	}
-	if !planOnly && text != "" {
-		if !textOnly {
-			console.Say(c.Out, "\n")
+	if !show.planOnly && found.text != "" {
+		if !show.textOnly {
+			console.Say(out, "\n")
 		}
-		console.Say(c.Out, "%s", console.Clean(text))
+		_, _ = out.WriteString(console.Clean(found.text)) // Flush returns the error
 	}
-	return nil
+	return out.Flush()
 }

@@ -1,6 +1,7 @@
 package configcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
+	"quorate/config/diff"
 	"quorate/internal/console"
 )
 
@@ -30,29 +32,123 @@ func memberNames(ctx context.Context, c *cli.Session) (names []string) {
 	return names
 }
 
-// firstAffected returns the first director that reads different statements in old and now, or "" if there
-// is none. It tries as, and with all set then every other director.
-func firstAffected(ctx context.Context, c *cli.Session, old, now input.Config, as string, all bool) string {
-	names := []string{as}
-	if all {
-		if _, stored := old.Source.(config.Files); stored {
-			names = append(names, memberNames(ctx, c)...)
-		}
-		names = append(names, otherDirectors)
+// diffWithExitCode is diff --exit-code.
+func diffWithExitCode(ctx context.Context, c *cli.Session, old, now input.Config, node string, show shown) error {
+	was, is := old.WithoutServices(), now.WithoutServices()
+	as, unnamed := input.Director(ctx, c, node, was, is)
+	directors := []string{as}
+	if node == "" {
+		directors = allDirectors(ctx, c, was, is, as)
 	}
+	for _, name := range directors {
+		for _, f := range []input.Config{was, is} {
+			if err := checkOperand(c, f, name); err != nil {
+				return err
+			}
+		}
+	}
+	affected := firstAffected(was, is, directors)
+	if affected == "" {
+		if err := refuseMissingIncludes(c, was, is, directors); err != nil {
+			return err
+		}
+		if c.Output == "json" {
+			return printObject(c, map[string]any{"node": as, "changes": []diff.Change{}, "text": ""})
+		}
+		return nil
+	}
+	if unnamed != nil { // a pipeline's host: show a director that the files name
+		affected = cmp.Or(append(changedFor(old, now, as, nil), affected)...)
+	}
+	if found := findings(is, affected); affected != otherDirectors && found.HasErrors() {
+		return input.Invalid(c, found, now.Source, "")
+	}
+	if (affected != as || unnamed != nil) && c.Output == "table" {
+		console.Say(c.Out, "changes for director %s:\n", console.Clean(affected))
+	}
+	return cmp.Or[error](showDiff(c, old, now, affected, show), console.ExitCode(1))
+}
+
+// allDirectors returns as, the cluster's members if old is a generation, the directors that the files name,
+// and otherDirectors.
+func allDirectors(ctx context.Context, c *cli.Session, old, now input.Config, as string) []string {
+	names := []string{as}
+	if old.Stored() {
+		names = append(names, slices.DeleteFunc(memberNames(ctx, c), func(name string) bool { return name == as })...)
+	}
+	names = append(names, otherDirectors)
 	for i := 0; i < len(names); i++ {
-		opt, po := config.Options{ConfigID: names[i]}, config.PrintOptions{ShowSecrets: true}
-		is, _ := config.Print(now.Main, now.Source, opt, po)
-		if was, _ := config.Print(old.Main, unmasked(old, now, names[i]).Source, opt, po); was != is {
-			return names[i]
-		}
-		if !all {
-			break
-		}
 		for _, f := range []input.Config{old, now} {
 			ids := slices.DeleteFunc(slices.Clone(f.Read(names[i]).Names),
 				func(id string) bool { return slices.Contains(names, id) })
 			names = slices.Insert(names, i+1, ids...)
+		}
+	}
+	return names
+}
+
+// findings returns a director's diagnostics, without those about masked passwords.
+func findings(f input.Config, director string) config.Diagnostics {
+	return slices.DeleteFunc(f.Read(director).Diagnostics(),
+		func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
+}
+
+// countsErrors reports whether a local file has errors for a director that it is written for. Other
+// directors lack the settings in its @NAME lines, so their errors say nothing about the file.
+func countsErrors(f input.Config, director string) bool {
+	names := f.Read(director).Names
+	return !f.Stored() && (len(names) == 0 || slices.Contains(names, director)) && findings(f, director).HasErrors()
+}
+
+// checkOperand refuses a file that has errors for a director, or an include that cannot be read.
+func checkOperand(c *cli.Session, f input.Config, director string) error {
+	if err := f.Complete(c, director); err != nil {
+		return err
+	}
+	found := findings(f, director)
+	if countsErrors(f, director) {
+		return input.Invalid(c, found, f.Source, "")
+	}
+	for _, d := range skippedIncludes(f, found) {
+		if d.Code == includeUnreadable {
+			return cannotCompare(d)
+		}
+	}
+	return nil
+}
+
+// refuseMissingIncludes refuses to call two local files equal if they include a file that does not exist
+// here. A comparison with a generation only warns, because a push would skip that file too.
+func refuseMissingIncludes(c *cli.Session, old, now input.Config, directors []string) error {
+	for _, name := range directors {
+		for _, f := range []input.Config{old, now} {
+			// A wildcard may match nothing, and then has only a note.
+			missing := slices.DeleteFunc(skippedIncludes(f, findings(f, name)),
+				func(d config.Diagnostic) bool { return d.Severity == config.Info })
+			if len(missing) > 0 && !old.Stored() {
+				return cannotCompare(missing[0])
+			}
+			if warnSkippedIncludes(c, f, missing, "the comparison") {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+func cannotCompare(include config.Diagnostic) error {
+	return api.Errorf(api.CodeUsage, "cannot compare the configurations: %s: the included path %s", include.Pos,
+		include.Message).WithHint("%s", include.Hint)
+}
+
+// firstAffected returns the first director that reads different statements in old and now, or "" if there
+// is none.
+func firstAffected(old, now input.Config, directors []string) string {
+	for _, name := range directors {
+		opt, po := config.Options{ConfigID: name}, config.PrintOptions{ShowSecrets: true}
+		is, _ := config.Print(now.Main, now.Source, opt, po)
+		if was, _ := config.Print(old.Main, unmasked(old, now, name).Source, opt, po); was != is {
+			return name
 		}
 	}
 	return ""

@@ -2,8 +2,10 @@ package configcmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -90,7 +92,7 @@ full-width braces) is refused.`,
 				faulty = console.ExitCode(api.CodeInvalid.ExitCode())
 			}
 			if c.Output == "json" {
-				return cmp.Or(c.Print(map[string]any{"text": text, "diagnostics": lint.Findings(ds)}, nil), faulty)
+				return cmp.Or(printObject(c, map[string]any{"text": text, "diagnostics": lint.Findings(ds)}), faulty)
 			}
 			if out == "" && len(ds) > 0 {
 				console.Say(c.Err, "clusterctl: in the messages below, %s is the merged file\n", merged)
@@ -111,12 +113,9 @@ full-width braces) is refused.`,
 				_, err := io.WriteString(c.Out, text)
 				return cmp.Or(err, faulty)
 			}
-			f, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-			if err != nil {
+			if err := console.CreateFile(out, text); errors.Is(err, fs.ErrExist) {
 				return fmt.Errorf("%w (import does not overwrite files)", err)
-			}
-			_, werr := io.WriteString(f, text)
-			if err := cmp.Or(werr, f.Close()); err != nil {
+			} else if err != nil {
 				return err
 			}
 			if faulty != nil {

@@ -64,7 +64,7 @@ becomes an "except" field.`,
 			if fromJSON {
 				return renderJSON(c, file)
 			}
-			if c.Output == "json" && node == "" {
+			if file = file.WithoutServices(); c.Output == "json" && node == "" {
 				return renderAll(cmd.Context(), c, file, po, len(args) == 0)
 			}
 			as := directorOrHost(cmd.Context(), c, node, file)
@@ -86,28 +86,40 @@ becomes an "except" field.`,
 // the file does not name it, the first director that it names.
 func renderAll(ctx context.Context, c *cli.Session, file input.Config, po config.PrintOptions, active bool) error {
 	as, unnamed := input.Director(ctx, c, "", file)
-	if err := file.WithinLimits(c, as); err != nil {
+	if err := file.Complete(c, as); err != nil {
 		return err
 	}
 	read, names := &config.Recorder{Source: file.Source}, file.Read(as).Names
 	if unnamed != nil {
 		as = cmp.Or(names...)
 	}
+	opt := config.Options{ConfigID: as}
+	config.Parse(file.Main, read, config.Options{ConfigID: as, Outline: true})
+	if len(names) == 0 && !anyFile(read.Files, builtInVariable) { // all directors read the same
+		return render(c, file, opt, po, active, nil)
+	}
 	names = slices.Concat(names, memberNames(ctx, c), []string{as})
 	all, err := config.AllStatements(file.Main, read, names, po)
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%s: %v", file.Name, err).WithHint("choose one director with --node")
 	}
-	if slices.ContainsFunc(slices.Collect(maps.Values(read.Files)), instanceVariable.MatchString) {
+	if anyFile(read.Files, instanceVariable) {
 		slices.Sort(names)
 		console.Say(c.Err, "clusterctl: lines with ${_INSTANCE} will not apply to directors that you add "+
 			"later. The JSON has a fixed copy of those lines for each of: %s\n",
 			console.Clean(strings.Join(slices.Compact(names), ", ")))
 	}
-	return render(c, file, config.Options{ConfigID: as}, po, active, all)
+	return render(c, file, opt, po, active, all)
 }
 
-var instanceVariable = regexp.MustCompile(`\$\{?_INSTANCE\b`)
+var (
+	builtInVariable  = regexp.MustCompile(`\$\{?_`)
+	instanceVariable = regexp.MustCompile(`\$\{?_INSTANCE\b`)
+)
+
+func anyFile(files config.Files, pattern *regexp.Regexp) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(files)), pattern.MatchString)
+}
 
 // render prints a configuration as one director reads it. active is set for the active generation. In
 // JSON, statements replaces that director's statements unless it is nil.
@@ -118,25 +130,27 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 		return err
 	}
 	read := file.Read(opt.ConfigID)
-	cfg, ds := read.Config, read.Diagnostics()
+	ds := read.Diagnostics()
 	if active && !po.ShowSecrets { // it was valid when pushed, so any error comes from a masked password
 		ds = slices.DeleteFunc(ds, func(d config.Diagnostic) bool { return d.Severity == config.Error })
 	}
 	if c.Output == "json" {
-		if !po.ShowSecrets {
-			cfg.Mask()
-		}
-		resolvedFor := "" // the director whose @ lines were applied to the statements, if any were
+		// The statements and the tree are each several times as large as the file.
+		doc := map[string]any{"node": opt.ConfigID, "text": text, "statements": statements,
+			"tree": later(func() any { return settingsTree(file, opt, po) }), "diagnostics": lint.Findings(ds),
+			"resolved_for": ""} // the director whose @ lines were applied to the statements, if any were
 		if statements == nil {
-			statements, _ = config.Statements(file.Main, file.Source, opt, po)
+			doc["statements"] = later(func() any {
+				list, _ := config.Statements(file.Main, file.Source, opt, po)
+				return list
+			})
 			if len(read.Names) > 0 {
-				resolvedFor = opt.ConfigID
+				doc["resolved_for"] = opt.ConfigID
 			}
 		}
-		err = c.JSON(map[string]any{"node": opt.ConfigID, "text": text, "statements": statements,
-			"tree": explicitSettings(reflect.ValueOf(*cfg)), "diagnostics": lint.Findings(ds),
-			"resolved_for": resolvedFor})
+		err = printObject(c, doc)
 	} else {
+		warnSkippedIncludes(c, file, ds, "the output")
 		_, err = io.WriteString(c.Out, text)
 	}
 	if err != nil || !ds.HasErrors() {
@@ -149,9 +163,29 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 	return console.ExitCode(api.CodeInvalid.ExitCode())
 }
 
-// expand returns the text that a director reads, or refuses a file that exceeds a limit.
+// settingsTree returns the explicit settings of a configuration, for printObject.
+func settingsTree(file input.Config, opt config.Options, po config.PrintOptions) any {
+	cfg, ds := config.Parse(file.Main, file.Source, opt)
+	if !po.ShowSecrets {
+		cfg.Mask()
+	}
+	if ds.HasErrors() || len(cfg.VirtualServers) == 0 { // an invalid service may have no settings
+		return explicitSettings(reflect.ValueOf(cfg))
+	}
+	var services []later
+	for _, v := range cfg.VirtualServers {
+		services = append(services, func() any { return explicitSettings(reflect.ValueOf(v)) })
+	}
+	cfg.VirtualServers = nil
+	tree := map[string]any{"VirtualServers": services}
+	rest, _ := explicitSettings(reflect.ValueOf(cfg)).(map[string]any)
+	maps.Copy(tree, rest)
+	return tree
+}
+
+// expand returns the text that a director reads, or refuses a file that cannot be read completely.
 func expand(c *cli.Session, file input.Config, director string, po config.PrintOptions) (string, error) {
-	if err := file.WithinLimits(c, director); err != nil {
+	if err := file.Complete(c, director); err != nil {
 		return "", err
 	}
 	text, ds := config.Print(file.Main, file.Source, config.Options{ConfigID: director}, po)

@@ -22,7 +22,7 @@ type Config struct {
 	Main   string // the main file in Source
 	Source config.Source
 
-	parser   *config.Renderer
+	parser   *config.Renderer   // nil if services are not kept
 	readings map[string]Reading // by director
 }
 
@@ -38,6 +38,32 @@ func (f Config) Beside(other Config) Config {
 	return f
 }
 
+// WithoutServices returns f, set up to validate services without keeping them. They take most of the memory.
+func (f Config) WithoutServices() Config {
+	f.parser, f.readings = nil, map[string]Reading{}
+	return f
+}
+
+// SharingChecks returns f, set up to read with config.Options.ShareChecks.
+func (f Config) SharingChecks() Config {
+	f.parser, f.readings = &config.Renderer{ShareChecks: true}, map[string]Reading{}
+	return f
+}
+
+// Forget frees the memory of all readings.
+func (f Config) Forget() {
+	if clear(f.readings); f.parser != nil {
+		*f.parser = config.Renderer{ShareChecks: f.parser.ShareChecks}
+	}
+}
+
+// Stored reports whether f is a generation. It was valid when it was pushed, and has all of its files, but
+// its masked passwords may count as errors.
+func (f Config) Stored() bool {
+	_, stored := f.Source.(config.Files)
+	return stored
+}
+
 // Reading is what one director makes of a Config.
 type Reading struct {
 	Config *config.Config
@@ -51,28 +77,34 @@ func (r Reading) Diagnostics() config.Diagnostics { return slices.Clone(r.found)
 // Read parses the configuration, once for each director.
 func (f Config) Read(director string) Reading {
 	r, known := f.readings[director]
-	if !known {
+	switch {
+	case known:
+	case f.parser == nil:
+		r.Config, r.found, r.Names = config.LintTree(f.Main, f.Source, config.Options{ConfigID: director})
+	default:
 		r.Config, r.found, r.Names = f.parser.Read(f.Main, f.Source, director)
-		f.readings[director] = r
 	}
+	f.readings[director] = r
 	return r
 }
 
-// WithinLimits refuses a file that a director can read only in part, because it exceeds a limit. A
-// generation was valid when it was pushed; its masked passwords may count as errors.
-func (f Config) WithinLimits(c *cli.Session, director string) error {
-	if _, stored := f.Source.(config.Files); stored {
+// Complete refuses a file that a director can read only in part, or not at all.
+func (f Config) Complete(c *cli.Session, director string) error {
+	if f.Stored() {
 		return nil
 	}
-	return Refuse(c, f.Read(director).found.Exceeded(), f.Source)
+	return Refuse(c, config.Unread(f.Read(director).found), f.Source)
 }
 
-// Refuse is Invalid for the errors about exceeded limits. It returns nil if there are none.
-func Refuse(c *cli.Session, exceeded config.Diagnostics, src config.Source) error {
-	if len(exceeded) == 0 {
+// Refuse is Invalid for the errors that kept a file from being read. It returns nil if there are none.
+func Refuse(c *cli.Session, unread config.Diagnostics, src config.Source) error {
+	switch {
+	case len(unread) == 0:
 		return nil
+	case unread.Exceeded() == nil:
+		return Invalid(c, unread, src, "")
 	}
-	return Invalid(c, exceeded, src, `the file exceeds a limit; "clusterctl check" lists all of its problems`)
+	return Invalid(c, unread, src, `the file exceeds a limit; "clusterctl check" lists all of its problems`)
 }
 
 // Generation fetches generation n, or the active one if n is 0.

@@ -25,12 +25,12 @@ func readBundle(c *cli.Session, path string, nodes []string) (main string, files
 		return "", nil, nil, nil, console.Usagef("cannot read the configuration: %v", err)
 	}
 	if len(nodes) == 0 {
-		_, ds = config.Parse(main, rec, config.Options{ConfigID: lint.ShortHost()})
+		ds = config.Lint(main, rec, config.Options{ConfigID: lint.ShortHost()})
 		ds.RejectNew()
 		return main, rec.Files.Decoded(), nil, ds, nil
 	}
 	if read = outlines(main, rec, nodes); read == nil {
-		read, ds = config.Render(main, rec, nodes)
+		read, ds = (&config.Renderer{ShareChecks: true}).RenderOn(main, rec, nodes, nil)
 	}
 	ds.RejectNew()
 	return main, rec.Files.Decoded(), read, ds, nil
