@@ -143,6 +143,22 @@ func (f *fixture) pushes(via *member, n int64, to ...*member) {
 	}
 }
 
+// swapsVariable checks that a conditional write compares with the stored value of a variable.
+func (f *fixture) swapsVariable(m *member) {
+	f.Helper()
+	if got, err := m.Variables(f.Context()); err != nil || !maps.Equal(got, api.Variables{"primary": "d1"}) {
+		f.Errorf("the variables are %v: %v", got, err)
+	}
+	swap := api.VariableRequest{Name: "primary", Value: "d2", If: new("")}
+	if _, err := m.SetVariable(f.Context(), swap); err == nil || api.AsError(err).Code != api.CodeConflict {
+		f.Errorf("a write that expects no value: %v", err)
+	}
+	swap.If = new("d1")
+	if got, err := m.SetVariable(f.Context(), swap); err != nil || got["primary"] != "d2" {
+		f.Errorf("a write that expects d1 gives %v: %v", got, err)
+	}
+}
+
 // agree checks that the directors are the only members, all vote and have the same store.
 func (f *fixture) agree(ms ...*member) {
 	f.Helper()
@@ -192,6 +208,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "820346c2", tokens: true, rs: true, users: true, schema: 7},
 		{commit: "b31e7201", tokens: true, rs: true, users: true, schema: 7, variables: true},
 		{commit: "59830fb1", tokens: true, rs: true, users: true, schema: 7, variables: true, checks: true},
+		{commit: "fa8ea598", tokens: true, rs: true, users: true, schema: 7, variables: true, checks: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
@@ -231,11 +248,8 @@ func TestStateFixtures(t *testing.T) {
 					t.Errorf("alice: %+v %v", me, err)
 				}
 			}
-			if kv, _ := cluster.LocalKey(ms[2].server.store.Current(), rules.KeyVariables); tc.variables {
-				var got api.Variables
-				if err := json.Unmarshal(kv.Value, &got); err != nil || got["primary"] != "d1" {
-					t.Errorf("the variables are %s: %v", kv.Value, err)
-				}
+			if tc.variables {
+				f.swapsVariable(ms[2])
 			}
 			if tc.checks {
 				g, err := ms[0].Generation(t.Context(), 3)

@@ -32,10 +32,10 @@
 //   - scripts/apidiff: exported Go names, in the files that build on this platform. It follows the
 //     alias of a moved type, and checks its fields, methods, comparability and interfaces.
 //   - TestScenariosOfReleases: every scenario file that a release shipped.
-//   - TestStateFixtures: state directories of all releases and of store schema versions 1 to 6. To
+//   - TestStateFixtures: state directories of all releases and of store schema versions 1 to 7. To
 //     add one, run scripts/state-fixtures and list the commit in the test.
 //   - TestStoredBackup, TestStoredContexts, TestStoredEtcd: data written by c5548a8c.
-//   - Package stored: each kind of file in a state directory, leases, backups and the etcd layout.
+//   - Package stored: each kind of file in a state directory, leases, variables, backups, the etcd layout.
 //   - TestUpgradeFromRelease, TestUpgradeFrom506b534: upgrades of three running directors.
 //
 // # Freezing a release
@@ -48,6 +48,9 @@
 // scripts/apidiff also compares the exported Go names with that release, and the tests of cmd/clusterlab
 // also run its scenario files. Add the commit to TestStateFixtures and to TestUpgradeFromRelease. Never
 // edit a list: "tool verify" generates them again and compares.
+//
+// A release closes its store schema version: a keyword or store key that it does not know needs the next
+// one, see package rules.
 //
 // # Exceptions
 //

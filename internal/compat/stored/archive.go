@@ -3,6 +3,7 @@ package stored
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"embed"
 	"errors"
@@ -19,24 +20,32 @@ var archives embed.FS
 // Archive is an unpacked copy of one commit's files, which the test may change.
 type Archive struct {
 	Schema6 bool // [EachSchema6] selects it
+	Schema7 bool // [EachSchema7] selects it
 	dir     string
 }
 
+// olderSchemas has the store schema version of the archives that predate version 7.
+var olderSchemas = map[string]int{"c5548a8c": 5, "d3a4be17": 6, "25d85773": 6}
+
 // Each runs a subtest for every archive.
-func Each(t *testing.T, test func(*testing.T, Archive)) { each(t, false, test) }
+func Each(t *testing.T, test func(*testing.T, Archive)) { each(t, 0, test) }
 
 // EachSchema6 is like Each, but leaves out c5548a8c, which has store schema version 5.
-func EachSchema6(t *testing.T, test func(*testing.T, Archive)) { each(t, true, test) }
+func EachSchema6(t *testing.T, test func(*testing.T, Archive)) { each(t, 6, test) }
 
-func each(t *testing.T, schema6 bool, test func(*testing.T, Archive)) {
+// EachSchema7 is like Each, but leaves out the archives before fa8ea598.
+func EachSchema7(t *testing.T, test func(*testing.T, Archive)) { each(t, 7, test) }
+
+func each(t *testing.T, minSchema int, test func(*testing.T, Archive)) {
 	entries, err := archives.ReadDir("testdata")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
 		commit := strings.TrimSuffix(e.Name(), ".tar.gz")
-		a := Archive{Schema6: commit != "c5548a8c"}
-		if schema6 && !a.Schema6 {
+		schema := cmp.Or(olderSchemas[commit], 7)
+		a := Archive{Schema6: schema >= 6, Schema7: schema >= 7}
+		if schema < minSchema {
 			continue
 		}
 		t.Run(commit, func(t *testing.T) {

@@ -17,8 +17,13 @@
 //	dropped       d2's local overrides after d1 has recovered the cluster without d2
 //	etcd          the recovered cluster in an external etcd: all keys, d1's copy, and store.jsonl
 //
+// In the archives that [EachSchema7] selects, both stores and the backup have variables. These also have:
+//
+//	d4            the state directory of a member that has replaced clusterd under the name keepalived
+//	unfinished    d4's converting.json after its first "join --convert" had failed
+//
 // Tests that need a reader's unexported names are beside that reader, in released_test.go. The others
 // are here. To run all of them:
 //
-//	go test -run '^TestReleased' ./internal/... ./agent/...
+//	go test -run '^TestReleased' ./internal/... ./agent/... ./node/...
 package stored

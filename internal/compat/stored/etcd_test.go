@@ -63,6 +63,9 @@ func TestReleasedEtcdLayout(t *testing.T) {
 		must(t, err)
 		checkListing(t, a.Read(t, "etcd/store.jsonl"), rev, st.Status().Members, kvs)
 		is(t, "retention", "{20 30}", value[cluster.Keep](t, st, cluster.KeyKeep))
+		if a.Schema7 {
+			checkVariables(t, st)
+		}
 		write := cluster.Txn{Then: []cluster.Op{{Key: cluster.KeyKeep,
 			Value: cluster.JSON(cluster.Keep{Generations: 50, Days: 1})}}}
 		_, err = st.Txn(t.Context(), write)

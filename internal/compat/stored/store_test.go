@@ -83,6 +83,13 @@ func checkGeneration(t *testing.T, a Archive, g cluster.Generation, n int64) {
 	}
 }
 
+func checkVariables(t *testing.T, st cluster.Store) {
+	t.Helper()
+	is(t, "schema version", "7", value[int](t, st, rules.KeyVersion))
+	v := value[api.Variables](t, st, rules.KeyVariables)
+	is(t, "variables", `map[primary:d1 site:Zürich "4" <a&b>] <nil>`, v, v.Check())
+}
+
 // checkSettings checks what the operator has put into the store.
 func checkSettings(t *testing.T, a Archive, st cluster.Store) {
 	t.Helper()
@@ -91,7 +98,9 @@ func checkSettings(t *testing.T, a Archive, st cluster.Store) {
 		must(t, err)
 		checkGeneration(t, a, g, n)
 	}
-	if a.Schema6 {
+	if _, has := cluster.LocalKey(st, rules.KeyVariables); has {
+		checkVariables(t, st)
+	} else if a.Schema6 {
 		is(t, "schema version", "6", value[int](t, st, rules.KeyVersion))
 	}
 	is(t, "cluster", "lab", value[api.ClusterInfo](t, st, identity.KeyCluster).Name)
@@ -177,7 +186,11 @@ func TestReleasedBackup(t *testing.T) {
 		_, err = enroll.Init(enroll.InitOptions{Name: "d1", Address: b.Members[0].Address,
 			StateDir: a.Path("restored"), Now: b.Time, Backup: b})
 		must(t, err)
-		checkSettings(t, a, openStore(t, a.Path("restored")))
+		restored := openStore(t, a.Path("restored"))
+		checkSettings(t, a, restored)
+		if _, has := cluster.LocalKey(restored, rules.KeyVariables); has {
+			t.Error("the restore has kept the variables, whose values may be outdated")
+		}
 	})
 }
 
