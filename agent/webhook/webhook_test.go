@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -109,15 +110,16 @@ func TestPolicyOfWebhooks(t *testing.T) {
 	defer s.Close()
 	at := strings.TrimPrefix(s.URL, "http://")
 	_, port, _ := strings.Cut(at, ":")
-	own := ownAddress(t)
+	// The hosts file decides whether localhost is 127.0.0.1, ::1 or both.
+	localhost, err := net.DefaultResolver.LookupIPAddr(t.Context(), "localhost")
+	if err != nil {
+		t.Fatal(err)
+	}
 	dir := t.TempDir()
 	for n, tt := range []struct{ policy, url, err string }{
-		{"run /bin/true\n", "http://" + own + ":" + port, "connect " + own},
 		{"run /bin/true\n", s.URL, "connect 127.0.0.1"},
-		{"run /bin/true\n", "http://localhost:" + port, "connect 127.0.0.1"},
+		{"run /bin/true\n", "http://localhost:" + port, "connect " + localhost[0].String()},
 		{"run /bin/true\n", "http://[::ffff:127.0.0.1]:" + port, "connect 127.0.0.1"},
-		{"run /bin/true\n", "http://169.254.169.254/latest", "connect 169.254.169.254"},
-		{"run /bin/true\n", "http://168.63.129.16/machine", "connect 168.63.129.16"},
 		{"connect hooks.slack.com\n", s.URL, "does not allow a pushed configuration to send messages to 127.0.0.1"},
 		{"connect " + at + "\n", s.URL, ""},
 		{"connect 127.0.0.1\n", s.URL, ""},
@@ -138,16 +140,27 @@ func TestPolicyOfWebhooks(t *testing.T) {
 	}
 }
 
-// ownAddress is one by which others reach this host.
-func ownAddress(t *testing.T) string {
-	all, err := net.InterfaceAddrs()
-	for _, a := range all {
-		if n, ok := a.(*net.IPNet); ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast() {
-			return n.IP.String()
+// The rule that Send applies to each connection also refuses metadata services and all addresses of this host.
+// The test asks the rule directly, so that a broken rule cannot make it contact them.
+func TestPolicyRefusesLocalAddresses(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "policy")
+	if err := os.WriteFile(path, []byte("run /bin/true\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	addrs := []netip.Addr{netip.MustParseAddr("169.254.169.254"), netip.MustParseAddr("168.63.129.16")}
+	for _, a := range own {
+		addrs = append(addrs, netip.MustParsePrefix(a.String()).Addr())
+	}
+	for _, a := range addrs {
+		err := notify.NewPolicy(path).Reaches(a)
+		if f, ok := errors.AsType[*notify.Forbidden](err); !ok || f.Line != "connect "+a.String() {
+			t.Errorf("%v: %v", a, err)
 		}
 	}
-	t.Fatal("this host has no address but loopback", err)
-	return ""
 }
 
 // TestFile: the URL may be in a file, which the policy has to allow.
