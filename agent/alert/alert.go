@@ -128,11 +128,18 @@ type (
 	}
 	// Tell is for the other directors, and to be kept for the next process here.
 	Tell struct{ List []Told }
+	// Repeat lists the open alerts, sorted by key, for receivers that forget an alert unless it is
+	// sent again. It needs no Delivered. Lifetime is the Message.Lifetime until the next Repeat.
+	Repeat struct {
+		Alerts   []Alert
+		Lifetime time.Duration
+	}
 )
 
-func (Look) action() {}
-func (Send) action() {}
-func (Tell) action() {}
+func (Look) action()   {}
+func (Send) action()   {}
+func (Tell) action()   {}
+func (Repeat) action() {}
 
 // severityOf translates the verdict of a problem.
 func severityOf(v health.Verdict) string {

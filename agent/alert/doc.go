@@ -3,7 +3,8 @@
 //
 //	m.Step(now, event)           Entry: what has happened anywhere; Looked: the status of all;
 //	                             Heard: what another director has sent; Role, Delivered, Tick
-//	for _, a := range m.Ready()  Look: ask for the status; Send: a message; Tell: to the others
+//	for _, a := range m.Ready()  Look: ask for the status; Send: a message; Tell: to the others;
+//	                             Repeat: the open alerts, for Alertmanager
 //	m.Deadline()
 //
 // The director that leads the cluster sends; without a majority it is the first of those that see

@@ -43,6 +43,7 @@ type Machine struct {
 	pushed   time.Duration     // when a status first showed the present generation
 	pushedAs int64             // that generation
 	lost     silence
+	repeats  repeats
 	nextLook time.Duration
 	nextTell time.Duration
 	news     bool          // for the others
@@ -78,6 +79,7 @@ type record struct {
 	unplanned bool
 	from      string     // the owner before the last move, by the journals
 	split     splitBrain // the last one that a status showed after its end
+	confirmed bool       // this sender has seen the alert open
 }
 
 // New returns the machine of a director that knows what was told before.
@@ -97,6 +99,7 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 		m.nextLook = m.now + lookEvery
 		if ev.Status != nil && m.sends {
 			m.look(ev.Status)
+			m.planRepeats(ev.Status)
 		}
 		if at, ok := m.due(); ok && at-m.now < Gather { // it may be over before anybody reads it
 			m.nextLook = min(m.nextLook, m.now+lookSoon)
@@ -132,7 +135,7 @@ func (m *Machine) begin() {
 		*r = record{alert: t.Alert, state: t.State, changed: t.At, told: t, toldAt: r.toldAt, count: r.count,
 			next: t.State, seen: m.now}
 	}
-	m.nextLook = m.now
+	m.nextLook, m.repeats.started = m.now, false
 }
 
 // Ready returns what to do, once.
@@ -146,6 +149,7 @@ func (m *Machine) Ready() []Action {
 		m.news, m.nextTell = false, m.now+tellEvery
 		m.out = append(m.out, Tell{m.Told()})
 	}
+	m.repeat()
 	out := m.out
 	m.out = nil
 	return out
@@ -157,6 +161,9 @@ func (m *Machine) Deadline() (time.Duration, bool) {
 		return m.nextTell, m.parts
 	}
 	at := min(m.nextLook, m.nextTell)
+	if m.repeats.started {
+		at = min(at, m.repeats.next)
+	}
 	if due, ok := m.due(); ok {
 		at = min(at, due)
 	}

@@ -21,6 +21,11 @@ type Message struct {
 	// VerdictTime is when the cluster had that verdict. Time is later if the delivery was delayed.
 	VerdictTime time.Time `json:"verdict_time,omitzero"`
 	Alerts      []Alert   `json:"alerts"`
+	// Lifetime is how long Alertmanager keeps an open alert that is not repeated. Zero means a day,
+	// for a sender that may never repeat it.
+	Lifetime time.Duration `json:"lifetime_ns,omitempty"`
+	// Repeat is set if the receiver has had these alerts before.
+	Repeat bool `json:"repeat,omitempty"`
 }
 
 // NewMessage puts alerts beside what else is known: the status of the cluster, and what all
@@ -202,6 +207,7 @@ func (m Message) Legacy() Message {
 		m.Verdict = ""
 	}
 	m.VerdictTime, m.Alerts = time.Time{}, slices.Clone(m.Alerts)
+	m.Lifetime, m.Repeat = 0, false
 	for k := range m.Alerts {
 		m.Alerts[k].Code, m.Alerts[k].Problem, m.Alerts[k].Cause = "", "", ""
 	}

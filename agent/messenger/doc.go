@@ -17,6 +17,9 @@
 //     meanwhile fallen below the webhook's minimum severity.
 //   - A notification is dropped after five permanent rejections. For PagerDuty, only HTTP 400 counts.
 //
+// Alertmanager also gets the open alerts again every minute (repeat.go). Repeats are not queued or
+// retried, and are sent only while the queue is empty.
+//
 // # Leader changes
 //
 // A new leader sends each receiver the latest alert that it missed about each object. A receiver

@@ -79,21 +79,24 @@ type Messenger struct {
 	looking   bool // a status is being fetched
 	lookAgain bool
 	sends     bool
-	lingers   bool // it keeps the role for one more look
+	lingers   bool          // it keeps the role for one more look
+	lifetime  time.Duration // of the last alert.Repeat
 	kept      []byte
 	news      <-chan api.News
 	leave     func()
 
-	relaying   chan struct{} // one letter at a time goes by other directors
-	mail       *notify.RelayState
-	incomplete atomic.Bool // the last look could not list all unhealthy services
+	relaying        chan struct{} // one letter at a time goes by other directors
+	relayingRepeats chan struct{} // the same for repeats, which must not hold up letters
+	mail            *notify.RelayState
+	incomplete      atomic.Bool // the last look could not list all unhealthy services
 }
 
 // New returns one that does nothing before Run.
 func New(cfg Config) *Messenger {
 	return &Messenger{cfg: cfg, input: make(chan any, 100), open: map[int]int{}, led: time.Now().Add(starting - leaderless),
 		whole:    time.Now().Add(starting - leaderless),
-		relaying: make(chan struct{}, 1), pending: map[string]alert.Told{}, mail: notify.NewRelayState(cfg.Log)}
+		relaying: make(chan struct{}, 1), relayingRepeats: make(chan struct{}, 1),
+		pending: map[string]alert.Told{}, mail: notify.NewRelayState(cfg.Log)}
 }
 
 type (
@@ -263,6 +266,8 @@ func (m *Messenger) step(ctx context.Context, ev alert.Event) {
 			go m.word(ctx, a, m.status)
 		case alert.Tell:
 			m.share()
+		case alert.Repeat:
+			m.repeat(a)
 		}
 	}
 }
@@ -308,6 +313,7 @@ func (m *Messenger) came(ctx context.Context, o outcome) {
 	}
 	told := o.err == nil || o.by != ""
 	switch {
+	case o.repeat:
 	case told:
 		m.cfg.Log.Info("notification sent", "to", o.from.name, "by", cmp.Or(o.by, "this director"), "answer", least(o.answer))
 	case o.last:
@@ -317,6 +323,9 @@ func (m *Messenger) came(ctx context.Context, o outcome) {
 		isThrottled(o.err) != isThrottled(o.from.wrong) {
 		o.from.wrong, o.from.by = o.err, o.by
 		m.conditions()
+	}
+	if o.repeat {
+		return
 	}
 	if !o.last {
 		m.share() // this receiver may lack what the others have
@@ -402,7 +411,9 @@ func (m *Messenger) receivers(ctx context.Context) {
 				old = slices.Delete(slices.Clone(old), at, at+1)
 				continue
 			}
-			m.boxes = append(m.boxes, open(ctx, r, m.relay, func(o outcome) { m.report(ctx, o) }))
+			box := open(ctx, r, m.relay, func(o outcome) { m.report(ctx, o) })
+			box.setLifetime(m.lifetime)
+			m.boxes = append(m.boxes, box)
 		}
 	}
 	for _, o := range old {
@@ -429,9 +440,13 @@ const relayWait = time.Minute
 
 // relay has the other directors deliver a letter, one after the other until one has.
 func (m *Messenger) relay(ctx context.Context, r receiver, msg alert.Message) (answer, by string, err error) {
+	turn := m.relaying
+	if msg.Repeat {
+		turn = m.relayingRepeats
+	}
 	select {
-	case m.relaying <- struct{}{}:
-		defer func() { <-m.relaying }()
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
 	case <-ctx.Done():
 		return "", "", nil
 	}
@@ -460,7 +475,13 @@ func relayThrough(ctx context.Context, call func(ctx context.Context, method, pa
 	ctx, cancel := context.WithTimeout(ctx, relayWait)
 	defer cancel()
 	const path = "/api/v1/deliver"
-	if err = call(ctx, http.MethodPost, path, l, &a); err != nil && api.AsError(err).Code == api.CodeUsage {
+	rejected := func() bool { return err != nil && api.AsError(err).Code == api.CodeUsage }
+	err = call(ctx, http.MethodPost, path, l, &a)
+	if rejected() && (l.Message.Repeat || l.Message.Lifetime != 0) {
+		l.Message.Repeat, l.Message.Lifetime = false, 0 // but keep the code, which is one of an alert's labels
+		err = call(ctx, http.MethodPost, path, l, &a)
+	}
+	if rejected() {
 		l.Message.Time = time.Now()
 		l.Message = l.Message.Legacy()
 		err = call(ctx, http.MethodPost, path, l, &a)

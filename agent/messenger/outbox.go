@@ -33,6 +33,7 @@ type receiver struct {
 	key      string // tells it from others; it has passwords
 	id       string // a digest of the destination, the same on all directors
 	hook     bool
+	repeats  bool // it forgets open alerts unless they are repeated
 	limits   webhook.Limits
 	wants    func(alert.Alert) bool
 	send     func(context.Context, alert.Message) (answer string, err error)
@@ -67,6 +68,7 @@ func receivers(r *alert.Rules, policy *notify.Policy, relay *notify.RelayState, 
 		key := fmt.Sprintf("%q", []string{h.Kind, h.URL, h.Secret, h.File})
 		name := h.Kind + " " + h.Host()
 		list = append(list, receiver{place: len(list), name: name, wireName: name, key: key, hook: true,
+			repeats: h.Kind == "alertmanager",
 			channel: "the " + h.Kind + " webhook at " + h.Host(),
 			id:      fmt.Sprintf("%.6x", sha256.Sum256([]byte(key))), limits: webhook.LimitsOf(h.Kind),
 			wants: func(a alert.Alert) bool {
@@ -89,6 +91,7 @@ type outcome struct {
 	err    error  // of an attempt by this director; it goes on unless last
 	by     string // another director has delivered it
 	last   bool   // nobody tries again
+	repeat bool   // of a batch of repeats, not of a letter
 }
 
 // outbox delivers the letters for one receiver, one at a time.
@@ -101,8 +104,10 @@ type outbox struct {
 
 	mu sync.Mutex // Messenger may read receiver without it
 	receiver
-	queue   queue
-	current *letter // being delivered
+	queue    queue
+	current  *letter       // being delivered
+	round    alert.Message // the repeats that wait for the queue to empty
+	lifetime time.Duration // see alert.Message
 }
 
 // relay has another director deliver a letter, and says which one has; empty: none could. The error
@@ -119,6 +124,9 @@ func open(ctx context.Context, r receiver, others relay, say func(outcome)) *out
 				o.deliver(ctx, *l, say)
 				continue
 			}
+			if o.repeatNext(ctx, say) {
+				continue
+			}
 			select {
 			case <-ctx.Done():
 			case <-o.wake:
@@ -128,14 +136,19 @@ func open(ctx context.Context, r receiver, others relay, say func(outcome)) *out
 	return o
 }
 
-// add queues a message and returns the number of letters that it takes.
-func (o *outbox) add(ids []int, m alert.Message) (letters int) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (o *outbox) wakeUp() {
 	select {
 	case o.wake <- struct{}{}:
 	default:
 	}
+}
+
+// add queues a message and returns the number of letters that it takes.
+func (o *outbox) add(ids []int, m alert.Message) (letters int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.wakeUp()
+	o.supersede(m)
 	if !o.limits.PerAlert {
 		o.queue.addMessage(letter{ids: ids, m: m})
 		return 1
@@ -184,24 +197,37 @@ func (o *outbox) update(r receiver) {
 	o.receiver = r
 }
 
+// attempt sends a message once, through another director if this one cannot.
+func (o *outbox) attempt(ctx context.Context, m alert.Message) outcome {
+	o.mu.Lock()
+	r := o.receiver
+	m.Lifetime = o.lifetime
+	o.mu.Unlock()
+	out := outcome{from: o}
+	out.answer, out.err = r.send(ctx, m)
+	// A rate limit applies to the receiver, so that other directors would only add to the load.
+	if out.err != nil && !isThrottled(out.err) && ctx.Err() == nil {
+		var err error
+		if out.answer, out.by, err = o.others(ctx, r, m); isThrottled(err) {
+			out.err = err
+		}
+	}
+	return out
+}
+
 // deliver retries a letter until it is delivered or dropped. It returns when the receiver's rate limit
 // allows the next request.
 func (o *outbox) deliver(ctx context.Context, l letter, say func(outcome)) {
 	refused := 0
-	for pause := retryMin; ; pause = min(2*pause, retryMax) {
-		o.mu.Lock()
-		r := o.receiver
-		o.mu.Unlock()
-		out := outcome{from: o, ids: l.ids}
-		out.answer, out.err = r.send(ctx, l.m)
-		// A rate limit applies to the receiver, so that other directors would only add to the load.
-		var throttled webhook.Throttled
-		if out.err != nil && !errors.As(out.err, &throttled) && ctx.Err() == nil {
-			var err error
-			if out.answer, out.by, err = o.others(ctx, r, l.m); errors.As(err, &throttled) {
-				out.err = err
-			}
-		}
+	o.mu.Lock()
+	limits, longest := o.limits, retryMax
+	if o.repeats {
+		longest = repeatRetryMax
+	}
+	o.mu.Unlock()
+	for pause := retryMin; ; pause = min(2*pause, longest) {
+		out := o.attempt(ctx, l.m)
+		out.ids = l.ids
 		if ctx.Err() != nil {
 			return
 		}
@@ -210,8 +236,11 @@ func (o *outbox) deliver(ctx context.Context, l letter, say func(outcome)) {
 			refused++
 		}
 		out.last = out.err == nil || out.by != "" || refused >= refusals ||
-			!r.limits.Stateful && time.Since(l.m.Time) > tooOld
-		wait := max(r.limits.Interval, throttled.Wait)
+			!limits.Stateful && time.Since(l.m.Time) > tooOld
+		wait := limits.Interval
+		if throttled, is := errors.AsType[webhook.Throttled](out.err); is {
+			wait = max(wait, throttled.Wait)
+		}
 		o.mu.Lock()
 		if out.last {
 			o.current = nil

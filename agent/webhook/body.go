@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -182,9 +183,9 @@ func stamp(t, otherwise time.Time) string {
 	return t.UTC().Format(time.RFC3339)
 }
 
-// How long Alertmanager takes an alert for present: nobody repeats it.
+// How long Alertmanager keeps an alert that is not repeated.
 const (
-	lasting = 24 * time.Hour
+	lasting = 24 * time.Hour  // unless the message has a Lifetime
 	passing = 5 * time.Minute // a move
 )
 
@@ -196,7 +197,7 @@ func alertmanagerURL(text string) string {
 }
 
 // alertmanager is a list for its API v2. An alert is known by its labels: where the severity may
-// have been another one before, that alert ends.
+// have been another one before, that alert ends. A repeat omits those endings, which could notify again.
 func alertmanager(m alert.Message) (list []object) {
 	for _, a := range m.Alerts {
 		notes := object{"summary": a.Text()}
@@ -205,9 +206,9 @@ func alertmanager(m alert.Message) (list []object) {
 		}
 		for _, severity := range []string{config.SeverityInfo, config.SeverityWarning,
 			config.SeverityCritical} {
-			end := m.Time.Add(lasting)
+			end := m.Time.Add(cmp.Or(m.Lifetime, lasting))
 			switch {
-			case severity != a.Severity && a.Kind != alert.Problem:
+			case severity != a.Severity && (a.Kind != alert.Problem || m.Repeat):
 				continue
 			case severity != a.Severity, a.Over:
 				end = m.Time
