@@ -29,10 +29,8 @@ type object = map[string]any
 func requests(h config.Webhook, m alert.Message) []request {
 	one := func(body any) []request { return []request{{h.URL, body}} }
 	switch h.Kind {
-	case "slack": // Mattermost and Rocket.Chat take the same, but know other links and names
-		escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "](", "] (", "@all", "@ all",
-			"@channel", "@ channel", "@here", "@ here")
-		return one(object{"text": fitText(h.Kind, m, "*", escape)})
+	case "slack":
+		return one(object{"text": fitText(h.Kind, m, "*", defuseSlack)})
 	case "teams":
 		return one(fitBody(h.Kind, m, "", teams))
 	case "pagerduty":
@@ -43,14 +41,14 @@ func requests(h config.Webhook, m alert.Message) []request {
 		return []request{{dingTalkURL(h, m.Time), fitBody(h.Kind, m, "**", func(paragraphs []string) object {
 			text := strings.ReplaceAll(strings.Join(paragraphs, "\n\n"), "\n", "  \n")
 			return object{"msgtype": "markdown",
-				"markdown": object{"title": cut(m.Title(), 512), "text": plainly.Replace(text)}}
+				"markdown": object{"title": cut(defuse(m.Title()), 512), "text": defuse(text)}}
 		})}}
 	case "wecom":
-		return one(object{"msgtype": "markdown", "markdown": object{"content": fitText(h.Kind, m, "**", plainly)}})
+		return one(object{"msgtype": "markdown", "markdown": object{"content": fitText(h.Kind, m, "**", defuse)}})
 	case "feishu":
 		return one(fitBody(h.Kind, m, "", func(paragraphs []string) object {
 			body := object{"msg_type": "text",
-				"content": object{"text": plainly.Replace(strings.Join(paragraphs, "\n\n"))}}
+				"content": object{"text": defuse(strings.Join(paragraphs, "\n\n"))}}
 			if h.Secret != "" {
 				at := strconv.FormatInt(m.Time.Unix(), 10)
 				body["timestamp"], body["sign"] = at, sign(at+"\n"+h.Secret, "")
@@ -60,10 +58,6 @@ func requests(h config.Webhook, m alert.Message) []request {
 	}
 	return one(plain(m))
 }
-
-// plainly keeps the words of a real server, which may be an intruder's, from becoming a link that
-// hides where it leads, or from calling everybody: [text](url), <a>, <at>, <@user>.
-var plainly = strings.NewReplacer("](", "] (", "<", "< ")
 
 // cut shortens a text to so many bytes.
 func cut(text string, most int) string {
@@ -97,7 +91,7 @@ func dingTalkURL(h config.Webhook, now time.Time) string {
 func teams(paragraphs []string) object {
 	var blocks []object
 	add := func(text string, more object) {
-		block := object{"type": "TextBlock", "wrap": true, "text": plainly.Replace(text)}
+		block := object{"type": "TextBlock", "wrap": true, "text": defuse(text)}
 		for k, v := range more {
 			block[k] = v
 		}

@@ -104,8 +104,8 @@ func fit(kind string, m alert.Message, mark string, size func(paragraphs []strin
 }
 
 // fitText renders a message as a text within the limit for the kind of webhook.
-func fitText(kind string, m alert.Message, mark string, escape *strings.Replacer) string {
-	render := func(paragraphs []string) string { return escape.Replace(strings.Join(paragraphs, "\n\n")) }
+func fitText(kind string, m alert.Message, mark string, escape func(string) string) string {
+	render := func(paragraphs []string) string { return escape(strings.Join(paragraphs, "\n\n")) }
 	return render(fit(kind, m, mark, func(p []string) int { return len(render(p)) }))
 }
 
