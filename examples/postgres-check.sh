@@ -5,7 +5,7 @@
 lock
 
 if ! load; then # the owner continues while it has the lease
-	[ -e $owner ] || fail "cannot tell which host has the current data: no answer from the cluster store"
+	[ -e $owner ] || fail "cannot tell which host has the current data without the cluster variable"
 	sql -c 'SELECT 1' >/dev/null
 	exit
 fi
@@ -32,8 +32,9 @@ fi
 peer=
 if [ -e $owner ]; then
 	peer=$(sql -c "SELECT substr(application_name, 9) FROM pg_stat_replication
-		WHERE application_name LIKE 'standby:%' AND application_name <> 'standby:$me' AND state = 'streaming'
-		ORDER BY 1 LIMIT 1")
+		WHERE application_name ~ '^standby:[A-Za-z0-9._][A-Za-z0-9._-]*\$'
+		AND application_name <> 'standby:$me' AND state = 'streaming' ORDER BY 1 LIMIT 1")
+	is_host "$peer" || peer= # the client chose this name, and it goes into SQL below
 elif [ -n "$standby" ]; then
 	[ "$(cat $held)" != 0 ] || give_way # the notify script has not got that far
 	[ "$(cat $held)" -le "$(now)" ] || fail "waiting for $standby to take over"
