@@ -26,6 +26,7 @@ add() {
 	sed -i "/^$1:/r $dir/part" "$conf"
 	rm "$dir/part"
 }
+rm -f "$conf.before-$name" # cp would follow a link
 cp -p "$conf" "$conf.before-$name"
 if ! grep -q "job_name: $name\$" "$conf"; then add scrape_configs "$dir/scrape_config.yml"; fi
 if ! grep -q "quorate/quorate.rules.yml\|quorate-.*/quorate.rules.yml" "$conf"; then # once for all clusters

@@ -84,7 +84,8 @@ func (s *Setup) Script() string {
 		"# Pipe or paste the whole script into a root shell.\n(\nset -eu\nname=%s\n", s.Name)
 	b.WriteString("conf=${PROMETHEUS_YML:-/etc/prometheus/prometheus.yml}\ndir=$(dirname \"$conf\")/$name\numask 027\nmkdir -p \"$dir\"\n")
 	// It may be there, and belong to Prometheus: nobody else puts a link in the way of what root writes.
-	b.WriteString("chown root: \"$dir\"\nrm -f \"$dir/part\" \"$dir/rule_files\"\n")
+	b.WriteString("if [ -L \"$dir\" ]; then echo \"$dir is a link: remove it\" >&2; exit 1; fi\n")
+	b.WriteString("chown root: \"$dir\"\nchmod go-w \"$dir\"\nrm -f \"$dir/part\" \"$dir/rule_files\"\n")
 	for _, f := range s.Files {
 		fmt.Fprintf(&b, "rm -f \"$dir/%[1]s\"\ncat >\"$dir/%[1]s\" <<'END_OF_FILE'\n%[2]sEND_OF_FILE\n", f.Name,
 			f.Text)

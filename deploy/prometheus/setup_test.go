@@ -62,10 +62,13 @@ func TestScript(t *testing.T) {
 				t.Fatal(err)
 			}
 			victim := filepath.Join(t.TempDir(), "victim")
-			for _, f := range []string{"part", "rule_files", "refresh"} {
+			for _, f := range []string{"part", "rule_files", "refresh", "../prometheus.yml.before-" + name} {
 				if err := os.Symlink(victim, filepath.Join(filepath.Dir(yml), name, f)); err != nil {
 					t.Fatal(err)
 				}
+			}
+			if err := os.Chmod(filepath.Join(filepath.Dir(yml), name), 0o777); err != nil { // to add links later
+				t.Fatal(err)
 			}
 			units := t.TempDir()
 			for range 2 { // the second time changes nothing
@@ -83,6 +86,9 @@ func TestScript(t *testing.T) {
 			}
 			if _, err := os.Lstat(victim); err == nil {
 				t.Error("root has followed a link")
+			}
+			if st, err := os.Stat(filepath.Join(filepath.Dir(yml), name)); err != nil || st.Mode()&0o022 != 0 {
+				t.Errorf("others can write to the directory (%v)", err)
 			}
 			b, err := os.ReadFile(yml)
 			if err != nil {
