@@ -11,7 +11,8 @@ import (
 )
 
 // command is a command that a text tells somebody to paste, up to a word that is put in.
-var command = regexp.MustCompile(`\b(?:clusterctl|mv|chmod|scp|ip (?:addr|route|link)) (?:[^;:,()\n.]|\.[^ ])*$`)
+var command = regexp.MustCompile(`\b(?:clusterctl|mv|chmod|chown|scp|tcpdump|ethtool|sysctl -w|` +
+	`ip (?:addr|address|route|link|neigh)) (?:[^;:,()\n.]|\.[^ ])*$`)
 
 var verb = regexp.MustCompile(`%[-+# 0-9.]*(?:\[(\d+)\])?([a-zA-Z%])`)
 
@@ -40,6 +41,7 @@ func TestUnquotedWordsAreFound(t *testing.T) {
 		`f("on %s: clusterctl why %s", x, shellescape.Quote(y))`: 0,
 		`f("clusterctl why %[1]s, " + "as %[1]s says", x)`:       1,
 		`f("clusterctl diff %d; %s", x, y)`:                      0,
+		`f("tcpdump -ni %s vrrp", x)`:                            1,
 		`f(w, "mv %s "+"%s.old", x, y)`:                          2,
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), "", "package p\nvar _ = "+text, 0)

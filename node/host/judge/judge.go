@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/node"
@@ -88,8 +90,8 @@ func sources(cfg *config.Config, have map[string][]netip.Prefix, name string) (o
 			"to assign one, or use another interface"
 		if six {
 			family = "link-local IPv6"
-			hint = "if IPv6 is disabled, run sysctl -w net.ipv6.conf." +
-				in.Interface.V + ".disable_ipv6=0; otherwise use another interface"
+			hint = "if IPv6 is disabled, run sysctl -w " +
+				shellescape.Quote("net.ipv6.conf."+in.Interface.V+".disable_ipv6=0") + "; otherwise use another interface"
 		}
 		set, keyword := node.SourceLine(in)
 		var fit []string

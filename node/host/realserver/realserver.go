@@ -46,7 +46,7 @@ func (r Settings) Setup() (did []string, err error) {
 			return nil
 		}
 		before[key] = was
-		did = append(did, fmt.Sprintf("sysctl -w net.ipv4.conf.%s=%s", strings.ReplaceAll(key, "/", "."), want))
+		did = append(did, sysctlCommand(key, want))
 		return os.WriteFile(path, []byte(want), 0)
 	}
 	for _, key := range slices.Sorted(maps.Keys(quietARP)) { // first: the address must not be answered for even once
@@ -132,8 +132,7 @@ func (r Settings) Undo() (did []string, err error) {
 			!errors.Is(err, os.ErrNotExist) {
 			return did, err
 		}
-		did = append(did, fmt.Sprintf("sysctl -w net.ipv4.conf.%s=%s", strings.ReplaceAll(key, "/", "."),
-			before[key]))
+		did = append(did, sysctlCommand(key, before[key]))
 	}
 	return did, os.Remove(r.notes())
 }
@@ -202,4 +201,9 @@ func (r Settings) note(before map[string]string) error {
 		return err
 	}
 	return supervisor.ReplaceJSON(r.notes(), before)
+}
+
+// sysctlCommand is the command that sets a key below net/ipv4/conf.
+func sysctlCommand(key, value string) string {
+	return "sysctl -w " + shellescape.Quote("net.ipv4.conf."+strings.ReplaceAll(key, "/", ".")+"="+value)
 }

@@ -112,7 +112,7 @@ func (i *instance) addressConflict(who, peer string, mac [6]byte, a netip.Addr, 
 	if peer == "" {
 		find = fmt.Sprintf(
 			`identify the host by its switch port or with "ip neigh | grep %s", then remove %s from that host`,
-			MAC(mac), a)
+			shellescape.Quote(MAC(mac)), a)
 	}
 	return event.Condition{Kind: event.EventVRRPClaimed, Subject: i.cfg.Name, Critical: true, Peer: peer, MAC: MAC(mac),
 		Addr: a,

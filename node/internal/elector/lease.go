@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"quorate/cluster/holder"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
@@ -252,8 +254,7 @@ func (i *instance) waitsForLease(e *Elector, now time.Duration) (c event.Conditi
 			"member list"}
 	if by := i.leasedBy(e); by != "" {
 		c.Todo = fmt.Sprintf("if this persists, find out why no adverts arrive from %s: tcpdump -ni %s vrrp",
-			by,
-			i.cfg.Interface.V)
+			by, shellescape.Quote(i.cfg.Interface.V))
 	}
 	return c, true
 }

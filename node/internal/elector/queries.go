@@ -61,8 +61,8 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 			"director may take longer to notice. The instance stays BACKUP because the owner "+
 			"is alive: %s", i.m.Master(), how),
 		Todo: "run clusterctl doctor --all to check the firewalls. If they allow the adverts, run tcpdump " +
-			"-ni " + i.cfg.Interface.V + " vrrp, and check the switch for a one-way link or IGMP snooping " +
-			"without a querier"}, true
+			"-ni " + shellescape.Quote(i.cfg.Interface.V) + " vrrp, and check the switch for a one-way link or " +
+			"IGMP snooping without a querier"}, true
 }
 
 func (e *Elector) sendFailed(ev event.Mute) {
