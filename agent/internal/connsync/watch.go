@@ -3,13 +3,11 @@ package connsync
 import (
 	"context"
 	"fmt"
-	"math"
 	"os"
-	"strconv"
-	"strings"
 	"time"
 
 	"quorate/api"
+	"quorate/internal/conntab"
 	"quorate/internal/pulse"
 	"quorate/node"
 )
@@ -23,7 +21,7 @@ func (s *Service) Watch(ctx context.Context) {
 	var last api.Flows
 	behind, wasInSync := false, false
 	var own, copies unsynced
-	buckets := 0 // hash buckets of IPVS; 0 while unknown
+	var crowded node.Condition
 	for pulse.Sleep(ctx, pulse.Next(watchInterval)) {
 		now := s.Status()
 		was := behind
@@ -46,35 +44,28 @@ func (s *Service) Watch(ctx context.Context) {
 		}
 		s.self.SetCondition(c, "connection sync")
 		s.self.SetCondition(own.check(last, now), "connection sync")
-		if buckets == 0 && now.Conns > 0 {
-			head, _ := os.ReadFile("/proc/net/ip_vs")
-			buckets = hashBuckets(string(head))
-		}
-		if c := crowdedCondition(buckets, now.Conns); c.Text != "" { // permanent: only a reboot changes the table size
-			s.self.SetCondition(c, "IPVS")
-			buckets = math.MaxInt
-		}
+		crowded = crowdedCondition(conntab.MaxBuckets(os.DirFS("/")), now.Conns, crowded.Text != "")
+		s.self.SetCondition(crowded, "IPVS")
 		last = now
 	}
 }
 
-// hashBuckets parses the size of the IPVS connection table from /proc/net/ip_vs, or returns 0.
-func hashBuckets(procIPVS string) int {
-	_, size, _ := strings.Cut(procIPVS, "(size=")
-	size, _, _ = strings.Cut(size, ")")
-	buckets, _ := strconv.Atoi(size)
-	return buckets
-}
+// The remark flows.crowded begins at crowdedFrom connections per bucket, and ends below crowdedUntil.
+const crowdedFrom, crowdedUntil = 16, 8
 
-// crowdedCondition returns a remark if the hash chains of the connection table are long.
-func crowdedCondition(buckets, conns int) (c node.Condition) {
-	if buckets > 0 && conns/buckets >= 16 {
-		c = node.Condition{Kind: node.EventFlowsCrowded, Remark: true,
-			Text: fmt.Sprintf("IPVS has %d hash buckets for %d connections: each packet lookup searches "+
-				"about %d entries",
-				buckets, conns, conns/buckets),
-			Todo: "add the line \"options ip_vs conn_tab_bits=18\" to /etc/modprobe.d/ip_vs.conf; the " +
-				"setting takes effect after a reboot"}
+// crowdedCondition returns a remark if the hash chains of the connection table are long and the kernel cannot
+// shorten them. Its text omits the number of connections, because each new text is logged.
+func crowdedCondition(maxBuckets, conns int, wasCrowded bool) node.Condition {
+	c := node.Condition{Kind: node.EventFlowsCrowded, Remark: true}
+	perBucket := crowdedFrom
+	if wasCrowded {
+		perBucket = crowdedUntil
+	}
+	if maxBuckets > 0 && conns >= perBucket*maxBuckets {
+		c.Text = fmt.Sprintf("IPVS is limited to %d hash buckets, so each packet lookup searches %d or more "+
+			"connections", maxBuckets, crowdedUntil)
+		c.Todo = "add the line \"options ip_vs conn_tab_bits=18\" to /etc/modprobe.d/ip_vs.conf; the " +
+			"setting takes effect after a reboot"
 	}
 	return c
 }

@@ -1,24 +1,32 @@
 package connsync
 
 import (
-	"strings"
 	"testing"
+
+	"quorate/node"
 )
 
 func TestCrowd(t *testing.T) {
-	for _, c := range []struct {
-		proc  string
-		conns int
-		want  string
+	var last node.Condition
+	for _, step := range []struct {
+		buckets, conns int
+		want           bool
 	}{
-		{"IP Virtual Server version 1.2.1 (size=4096)\nProt ", 100_000, "4096 hash buckets for 100000 connections"},
-		{"IP Virtual Server version 1.2.1 (size=4096)\nProt ", 60_000, ""},
-		{"IP Virtual Server version 1.2.1 (size=262144)\nProt ", 2_000_000, ""},
-		{"", 2_000_000, ""},
+		{4096, 60_000, false},
+		{4096, 100_000, true},
+		{4096, 60_000, true},
+		{4096, 30_000, false},
+		{4096, 100_000, true},
+		{262144, 2_000_000, false},
+		{0, 2_000_000, false},
 	} {
-		got := crowdedCondition(hashBuckets(c.proc), c.conns).Text
-		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-			t.Errorf("%.50q with %d connections: %q", c.proc, c.conns, got)
+		c := crowdedCondition(step.buckets, step.conns, last.Text != "")
+		if (c.Text != "") != step.want || c.Kind != node.EventFlowsCrowded { // the kind also ends the remark
+			t.Errorf("%+v: %+v", step, c)
 		}
+		if last.Text != "" && c.Text != "" && c.Text != last.Text {
+			t.Errorf("%+v: the text changed to %q, which is logged again", step, c.Text)
+		}
+		last = c
 	}
 }

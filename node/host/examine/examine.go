@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/conntab"
 	"quorate/internal/sibling"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
@@ -321,6 +322,7 @@ func tables(f *doctor.Facts) {
 	t.ConntrackMax = number("/proc/sys/net/netfilter/nf_conntrack_max")
 	t.Neighbours = max(0, lines("/proc/thread-self/net/arp")-1)
 	t.NeighboursMax = number("/proc/sys/net/ipv4/neigh/default/gc_thresh3")
+	t.IPVSSize = conntab.MaxBuckets(os.DirFS("/"))
 	file, err := os.Open("/proc/thread-self/net/ip_vs")
 	if err != nil {
 		return
@@ -328,9 +330,7 @@ func tables(f *doctor.Facts) {
 	defer func() { _ = file.Close() }()
 	for s := bufio.NewScanner(file); s.Scan(); {
 		w := strings.Fields(s.Text())
-		if _, size, is := strings.Cut(s.Text(), "(size="); is {
-			t.IPVSSize, _ = strconv.Atoi(strings.TrimSuffix(size, ")"))
-		} else if len(w) == 6 && w[0] == "->" {
+		if len(w) == 6 && w[0] == "->" {
 			active, _ := strconv.Atoi(w[4])
 			inactive, _ := strconv.Atoi(w[5])
 			t.IPVS += active + inactive
