@@ -12,7 +12,7 @@ import (
 	"quorate/internal/poll"
 )
 
-// A pace is how many hundredths of each second a guest runs and waits. The figures are from real guests.
+// A pace is how many hundredths of each second a guest runs and waits. All but ownCPU are from real guests.
 type pace struct{ ran, waited time.Duration }
 
 var (
