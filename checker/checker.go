@@ -38,6 +38,9 @@ type Result struct {
 	// check, or if Silent as it was.
 	Skipped bool
 	Refusal Refusal // of a skipped check
+	// Unanswered says that an HTTP check failed because the server refused, closed or ignored the connection,
+	// rather than for what it answered.
+	Unanswered bool
 }
 
 // Refusal says why the script policy or the host refused a program or a file. The zero value means that neither

@@ -319,7 +319,8 @@ func TestRulesMatchTables(t *testing.T) {
 		"virtual_server.real_server.SMTP_CHECK proxy_protocol",
 		"virtual_server.real_server.HTTP_GET http_header",
 		"virtual_server.real_server.SSL_GET http_header",
-		"vrrp_script primary", "vrrp_script TCP_CHECK", "vrrp_script HTTP_GET", "vrrp_script SSL_GET",
+		"vrrp_script primary", "vrrp_script keep_if_silent",
+		"vrrp_script TCP_CHECK", "vrrp_script HTTP_GET", "vrrp_script SSL_GET",
 		"vrrp_script SMTP_CHECK", "vrrp_script DNS_CHECK", "vrrp_script UDP_CHECK", "vrrp_script PING_CHECK",
 		"vrrp_script REDIS_CHECK"}; !slices.Equal(own, want) {
 		t.Errorf("rules for words that keepalived does not know: %q", own)

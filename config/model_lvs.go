@@ -220,6 +220,7 @@ type Check struct {
 	Proxy   Value[string] // proxy_protocol: v1 or v2; empty: none
 	// of REDIS_CHECK
 	Password Value[string]
+	Primary  bool `json:",omitempty"` // its vrrp_script has "primary", so only a master passes
 }
 
 // CheckBind is how the packets of a check leave the host.
@@ -318,7 +319,8 @@ func (k *Check) SameAs(o *Check) bool {
 		same(k.ConnectTimeout, o.ConnectTimeout) && same(k.Retry, o.Retry) &&
 		same(k.DelayBeforeRetry, o.DelayBeforeRetry) &&
 		same(k.DelayLoop, o.DelayLoop) && same(k.Alpha, o.Alpha) && same(k.BFD, o.BFD) &&
-		same(k.Proxy, o.Proxy) && same(k.Password, o.Password) && slices.Equal(k.Headers, o.Headers) &&
+		same(k.Proxy, o.Proxy) && same(k.Password, o.Password) && k.Primary == o.Primary &&
+		slices.Equal(k.Headers, o.Headers) &&
 		both(k.HTTP, o.HTTP, (*HTTPCheck).sameAs) && both(k.SMTP, o.SMTP, (*SMTPCheck).sameAs) &&
 		both(k.Misc, o.Misc, (*MiscCheck).sameAs) &&
 		both(k.DNS, o.DNS, func(a, b *DNSCheck) bool {

@@ -119,6 +119,8 @@ type Script struct {
 	Check *Check `json:",omitempty"`
 	// Primary says that the script passes on exactly one host, such as a database's primary.
 	Primary Value[bool] `json:",omitzero"`
+	// KeepIfSilent says that Check asks an agent about a service, which can run on while the agent does not answer.
+	KeepIfSilent Value[bool] `json:",omitzero"`
 }
 
 // Track is one line of a track_script block.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"quorate/config/internal/diag"
 	"quorate/config/internal/schema"
 	"quorate/config/internal/syntax"
 )
@@ -15,11 +16,13 @@ import (
 var defaultPorts = map[string]int{"HTTP_GET": 80, "SSL_GET": 443, "SMTP_CHECK": 25, "DNS_CHECK": 53,
 	"REDIS_CHECK": 6379, "PING_CHECK": 0}
 
-// scriptCheckRules decode what quorate adds to a vrrp_script: a built-in check, and "primary".
+// scriptCheckRules decode what quorate adds to a vrrp_script: a built-in check, "primary" and "keep_if_silent".
 func scriptCheckRules() []rule {
 	const S = "vrrp_script"
 	out := []rule{{block: S, keyword: "primary", note: ours("primary"),
-		set: flag(func(d *decoder) *Value[bool] { return &d.script.Primary })}}
+		set: flag(func(d *decoder) *Value[bool] { return &d.script.Primary })},
+		{block: S, keyword: "keep_if_silent", note: ours("keep_if_silent"),
+			set: flag(func(d *decoder) *Value[bool] { return &d.script.KeepIfSilent })}}
 	for _, kind := range schema.ScriptChecks {
 		out = append(out, rule{block: S, keyword: kind, open: openScriptCheck, close: closeScriptCheck,
 			note: note{Info, "not-in-keepalived", kind + " in a vrrp_script is supported by quorate, but not by keepalived",
@@ -136,9 +139,14 @@ func (d *decoder) finishScripts() {
 			}
 			d.cfg.services.addCheck(k, false)
 			d.checkOwnAddress(sc)
+			k.Primary = sc.Primary.V && k.Kind == "REDIS_CHECK"
 		}
 		if sc.Primary.V {
 			d.checkPrimary(sc)
+			d.checkTellsRoles(sc)
+		}
+		if sc.KeepIfSilent.V {
+			d.checkKeepIfSilent(sc)
 		}
 	}
 }
@@ -168,6 +176,56 @@ func (d *decoder) checkPrimary(sc *Script) {
 		if t.Name == sc.Name && weight.V != 0 && !t.Reverse && (!sc.Reverse || t.NoReverse) {
 			d.Errorf(weight.Pos, "conflict", "weight", "delete the weight", "vrrp_script %s marks the primary, but "+
 				"with weight %d a host that is not the primary could hold the VIP", sc.Name, weight.V)
+			return
+		}
+	}
+}
+
+// tellsRoles reports whether a check can fail on a replica that is as healthy as the primary.
+func (k *Check) tellsRoles() bool {
+	return k.HTTP != nil || k.Kind == "REDIS_CHECK" || k.UDP != nil && k.UDP.Reply.V != ""
+}
+
+// checkTellsRoles warns about "primary" with a check that passes on replicas too. Earlier releases ran such a
+// file, so only a new one is refused.
+func (d *decoder) checkTellsRoles(sc *Script) {
+	k := sc.Check
+	if k == nil || k.tellsRoles() {
+		return
+	}
+	what := k.Kind
+	if k.UDP != nil {
+		what += " without a pattern in require_reply"
+	}
+	d.Warnf(sc.Primary.Pos, diag.CodeNoRole, "primary", `ask for the role with HTTP_GET, SSL_GET, REDIS_CHECK or a `+
+		`"script" line. If the service runs on only one host at a time, delete "primary"`,
+		"vrrp_script %s marks the primary, but its %s cannot tell a primary from a replica", sc.Name, what)
+}
+
+// checkKeepIfSilent requires an HTTP check. Each instance should also track something that notices the end of the
+// service while the agent is silent.
+func (d *decoder) checkKeepIfSilent(sc *Script) {
+	const kw = "keep_if_silent"
+	if sc.Check == nil || sc.Check.HTTP == nil {
+		d.Errorf(sc.KeepIfSilent.Pos, "conflict", kw, "delete this line",
+			"%s needs an HTTP_GET or SSL_GET that asks a service's agent, but vrrp_script %s has none", kw, sc.Name)
+		return
+	}
+	watchesService := func(t Track) bool {
+		return slices.ContainsFunc(d.cfg.Scripts, func(o *Script) bool { return o.Name == t.Name && !o.KeepIfSilent.V })
+	}
+	for _, i := range d.cfg.Instances {
+		scripts, processes := i.TrackScripts, len(i.TrackProcesses)
+		for _, g := range d.cfg.SyncGroups {
+			if slices.ContainsFunc(g.Members, func(m Value[string]) bool { return m.V == i.Name }) {
+				scripts, processes = slices.Concat(scripts, g.TrackScripts), processes+len(g.TrackProcesses)
+			}
+		}
+		at := slices.IndexFunc(scripts, func(t Track) bool { return t.Name == sc.Name })
+		if at >= 0 && processes == 0 && !slices.ContainsFunc(scripts, watchesService) {
+			d.Warnf(scripts[at].Pos, "no-check", "track_script", "also track a vrrp_script that checks the service "+
+				"itself, such as: TCP_CHECK { connect_port 5432 }", "vrrp_script %s has %s, so vrrp_instance %s would "+
+				"keep its VIPs if the service stopped together with its agent", sc.Name, kw, i.Name)
 			return
 		}
 	}

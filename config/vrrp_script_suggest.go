@@ -21,6 +21,9 @@ func (cfg *Config) SuggestBuiltIn() (out Diagnostics) {
 		if !slices.Equal(sc.Command.Masked().Argv, sc.Command.Argv) || !s.command(sc.Command.Argv) {
 			continue
 		}
+		if sc.Primary.V && s.path == "" { // only an HTTP check could tell the roles apart
+			continue
+		}
 		what := "this line"
 		if sc.Command.User != "" {
 			what += ` and any "user" line`

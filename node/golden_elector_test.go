@@ -161,6 +161,10 @@ func (d *director) electorVerb(c *command) bool {
 				": no such file or directory"})
 			break
 		}
+		if c.HasArg("unanswered") {
+			d.e.Step(d.now, ScriptResult{Script: c.word(0), ExitCode: 1, Unanswered: true, Detail: "connection refused"})
+			break
+		}
 		if c.HasArg("skipped") {
 			d.e.Step(d.now, ScriptResult{Script: c.word(0), ExitCode: 1, Skipped: true, Detail: "no free socket"})
 			break

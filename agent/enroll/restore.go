@@ -106,12 +106,9 @@ func FormerID(r *api.Recovery, members []cluster.Member, joins cluster.Member) u
 func initialSchema(o InitOptions, content []cluster.Op) int {
 	version := rules.Initial(content)
 	if o.Backup != nil {
-		switch cfg := activeConfig(o.Backup, o.Name); {
-		case cfg == nil:
-		case cfg.NewFeature() != "":
-			return max(version, rules.NewFeatures)
-		case cfg.Cluster.BGP != nil:
-			return max(version, rules.BGP)
+		if cfg := activeConfig(o.Backup, o.Name); cfg != nil {
+			need, _ := rules.NeededBy(cfg)
+			return max(version, need)
 		}
 	}
 	return version

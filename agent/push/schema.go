@@ -14,15 +14,12 @@ func (p *push) neededSchema() (version int, feature string) {
 	localAS := map[int]bool{}
 	for _, cfg := range p.configs {
 		if b := cfg.Cluster.BGP; b != nil && b.LocalAS.Set && len(b.ActiveActive) > 0 {
-			if localAS[b.LocalAS.V] = true; len(localAS) > 1 {
-				return rules.NewFeatures, "active_active with different values of local_as"
+			if localAS[b.LocalAS.V] = true; len(localAS) > 1 && version < rules.NewFeatures {
+				version, feature = rules.NewFeatures, "active_active with different values of local_as"
 			}
 		}
-		if name := cfg.NewFeature(); name != "" {
-			return rules.NewFeatures, name
-		}
-		if cfg.Cluster.BGP != nil && version < rules.BGP {
-			version, feature = rules.BGP, "the bgp block"
+		if need, name := rules.NeededBy(cfg); need > version {
+			version, feature = need, name
 		}
 	}
 	return version, feature

@@ -1,11 +1,13 @@
 package rules
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/config"
 )
 
 // KeyVersion says which version of the rules the members judge committed entries by, and so what
@@ -18,9 +20,9 @@ import (
 // version, and asks Understood before it writes.
 const (
 	KeyVersion = "/rules"
-	Version    = 7
+	Version    = 8
 	// Baseline is the version that a new cluster starts with, and that an upgraded one moves to
-	// automatically. Versions 6 and 7 only allow large generations and new keywords, so the first push
+	// automatically. Versions 6 to 8 only allow large generations and new keywords, so the first push
 	// that needs one enables it: other clusters can still admit, and go back to, releases that know version 5.
 	Baseline = 5
 
@@ -30,6 +32,8 @@ const (
 	BGP = 6
 	// NewFeatures does the same for what config.Config.NewFeature names, and for KeyVariables.
 	NewFeatures = 7
+	// keepIfSilent does the same for that keyword.
+	keepIfSilent = 8
 )
 
 // ruled is the version that committed entries are judged by, 0: they are not.
@@ -59,6 +63,21 @@ func Needed(g *cluster.Generation) int {
 		return largeGenerations
 	}
 	return 0
+}
+
+// NeededBy returns the version that a cluster must use to run a configuration, and the feature that needs it.
+// It returns 0 if every release can run it.
+func NeededBy(c *config.Config) (version int, feature string) {
+	if slices.ContainsFunc(c.Scripts, func(s *config.Script) bool { return s.KeepIfSilent.Set }) {
+		return keepIfSilent, "keep_if_silent"
+	}
+	if name := c.NewFeature(); name != "" {
+		return NewFeatures, name
+	}
+	if c.Cluster.BGP != nil {
+		return BGP, "the bgp block"
+	}
+	return 0, ""
 }
 
 // Initial returns the version of a new cluster whose store starts with content, such as a backup.

@@ -23,19 +23,20 @@ func judge(ctx context.Context, c *config.Check, u *config.URL, resp *response) 
 		return failed("%sstatus %d, expected %s", place(u), resp.status, codes(u))
 	}
 	var problem string
+	var cause error // of a body that was not read to its end
 	if u.Digest.V != "" || u.Regex.V != "" {
-		problem = judgeContent(ctx, c, u, resp)
+		problem, cause = judgeContent(ctx, c, u, resp)
 	} else {
 		err := resp.readBody(maxText)
 		if err != nil && !broken(c, err) { // the end of a malformed body is that of the connection
 			err = resp.drain()
 		}
 		if broken(c, err) {
-			problem = interrupted(ctx, c, resp, err)
+			problem, cause = interrupted(ctx, c, resp, err), err
 		}
 	}
 	if problem != "" {
-		return failed("%s%s", place(u), problem)
+		return checker.Result{Detail: place(u) + problem, Unanswered: unanswered(cause)}
 	}
 	var digits [3]byte
 	return good("GET " + u.ShownPath() + ": status " + string(strconv.AppendInt(digits[:0], int64(resp.status), 10)))
@@ -56,8 +57,9 @@ func interrupted(ctx context.Context, c *config.Check, resp *response, err error
 }
 
 // judgeContent returns why the body fails the check's digest or regex, or "" if it passes. It is enough that one of
-// the two readings of the body passes, but a forbidden pattern in keepalived's reading always fails.
-func judgeContent(ctx context.Context, c *config.Check, u *config.URL, resp *response) string {
+// the two readings of the body passes, but a forbidden pattern in keepalived's reading always fails. cause is the
+// error that interrupted the body, if that is the problem.
+func judgeContent(ctx context.Context, c *config.Check, u *config.URL, resp *response) (problem string, cause error) {
 	m := matcher{url: u, limit: regexLimitOf(ctx)}
 	err := resp.readBody(math.MaxInt64)
 	limit := limitError("")
@@ -69,13 +71,13 @@ func judgeContent(ctx context.Context, c *config.Check, u *config.URL, resp *res
 	switch {
 	case broken(c, err):
 	case (err == nil || cut) && (decodedPasses() || rawPasses()):
-		return ""
+		return "", nil
 	case !cut && !broken(c, resp.drain()) && rawPasses():
-		return ""
+		return "", nil
 	case err == nil:
-		return cmp.Or(m.gaveUp, m.problem)
+		return cmp.Or(m.gaveUp, m.problem), nil
 	}
-	return interrupted(ctx, c, resp, err)
+	return interrupted(ctx, c, resp, err), err
 }
 
 // matcher tests bodies against the digest and the regex of a url. It does not search the same text twice.

@@ -3,12 +3,15 @@ package probe
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"quorate/checker"
 	"quorate/config"
@@ -52,7 +55,18 @@ func page(ctx context.Context, c *config.Check, u *config.URL) (r checker.Result
 }
 
 func noPage(ctx context.Context, c *config.Check, u *config.URL, err error) checker.Result {
-	return failure(ctx, c, place(u), err)
+	r := failure(ctx, c, place(u), err)
+	r.Unanswered = unanswered(err)
+	return r
+}
+
+// unanswered reports whether an error means that the server is stopped or stalled.
+func unanswered(err error) bool {
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
+		return true
+	}
+	return slices.ContainsFunc([]error{syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, io.EOF,
+		io.ErrUnexpectedEOF, errNoAnswer}, func(target error) bool { return errors.Is(err, target) })
 }
 
 func place(u *config.URL) string { return "GET " + u.ShownPath() + ": " }

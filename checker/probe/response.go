@@ -34,6 +34,8 @@ type limitError string
 
 func (e limitError) Error() string { return string(e) }
 
+var errNoAnswer = errors.New("the server closed the connection without an answer")
+
 var errLongPage error = limitError(fmt.Sprintf(`the response body exceeds %d MiB; set "path" to `+
 	`a smaller page`, maxPage>>20))
 
@@ -76,7 +78,7 @@ func (r *response) read(from io.Reader, u *config.URL, hashed bool) error {
 	case errors.Is(err, errLongPage):
 		return fmt.Errorf("the response has more than %d KiB of headers", maxHead>>10)
 	case isEOF(err) && r.left == maxHead:
-		return errors.New("the server closed the connection without an answer")
+		return errNoAnswer
 	case isEOF(err):
 		return errors.New("the response ends before the empty line that must follow its headers")
 	case err != nil:

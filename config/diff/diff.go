@@ -157,7 +157,8 @@ func (d *differ) script(name string, from, to *config.Script) {
 	if a, b := kind(from.Check), kind(to.Check); a != b {
 		d.add(Change{Op: "change", Kind: "script", Object: name, Field: "check", From: a, To: b, Effect: changed})
 	} else if a != "" {
-		d.fields("script", name+", "+a, reflect.ValueOf(*from.Check), reflect.ValueOf(*to.Check), effect, "DelayLoop")
+		d.fields("script", name+", "+a, reflect.ValueOf(*from.Check), reflect.ValueOf(*to.Check), effect,
+			"DelayLoop", "Primary")
 	}
 }
 

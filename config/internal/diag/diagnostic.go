@@ -152,6 +152,9 @@ const CodeEncoding = "file-encoding"
 
 const CodeLineNumbers = "line-numbers"
 
+// CodeNoRole is the code of "primary" with a check that cannot tell a primary from a replica.
+const CodeNoRole = "no-role-check"
+
 // Text that was pasted from a web page, a word processor or another configuration language often
 // parses, but does not mean what it looks like. keepalived and earlier releases run such files, so
 // the findings here are warnings, and the values are used as written.
@@ -189,6 +192,7 @@ var advice = []string{
 	"server-is-service", "server-is-vip", "short-advert-int", "short-check-timer", "surplus-words", "unsafe-argument",
 	"weight-too-large", "weight-too-small",
 	"mixed-line-ends", CodeComment, CodeEmpty, CodeInvisible, CodeLookalike, CodeNotUTF8, CodeQuotes, CodeSemicolon,
+	CodeNoRole,
 }
 
 // MixesUnicast reports whether d says that some directors use unicast adverts and others multicast.
@@ -200,7 +204,7 @@ func (d Diagnostic) MixesUnicast() bool {
 // call it. Code that loads a stored generation or starts a daemon must not.
 func (ds Diagnostics) RejectNew() {
 	for i := range ds {
-		if ds[i].Code == CodeQuotes {
+		if ds[i].Code == CodeQuotes || ds[i].Code == CodeNoRole {
 			ds[i].Severity = Error
 		}
 	}

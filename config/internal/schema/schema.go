@@ -181,6 +181,7 @@ var extensions = map[string][2]string{
 	"proxy_protocol":  {"one v1 v2", "none"},
 	"password":        {"secret", "none"},
 	"primary":         {"flag", "off"},
+	"keep_if_silent":  {"flag", "off"},
 
 	"notify_script_timeout": {"secs/0 0 86400", "0 (no limit)"},
 	"notify_in_order":       {"flag", "off"},

@@ -50,7 +50,8 @@ func (s *Scripts) checkOnce(ctx context.Context, a node.RunScript) (result node.
 	ctx, cancel := probe.WithTimeout(ctx, a.Check, a.Timeout)
 	defer cancel()
 	r := s.Probe(ctx, a.Check)
-	result = node.ScriptResult{Script: a.Script, Detail: r.Detail, Skipped: r.Skipped, Refusal: r.Refusal}
+	result = node.ScriptResult{Script: a.Script, Detail: r.Detail, Skipped: r.Skipped, Refusal: r.Refusal,
+		Unanswered: r.Unanswered}
 	if !r.OK || r.Skipped {
 		result.ExitCode, result.Detail = 1, (&config.Script{Check: a.Check}).Describe()+": "+r.Detail
 	}

@@ -176,6 +176,8 @@ func (i *instance) evaluate(e *Elector) {
 		joinsMaster = state == keepalivedMaster
 	}
 	i.own.tracks, i.own.groupTracks = i.tracks(e), i.groupTracks(e)
+	wasUnconfirmed := i.own.unconfirmed
+	i.own.unconfirmed = i.unconfirmed(e)
 	d := i.decide(e, nil)
 	start := policy.Start{Inherited: adopt, Successor: successor}
 	for !i.started && start.Expires(d.Override) {
@@ -205,6 +207,9 @@ func (i *instance) evaluate(e *Elector) {
 	if sum.Priority != i.m.Priority() {
 		i.own.next = d.Override
 		i.step(e, vrrp.SetPriority{Priority: sum.Priority, Detail: sum.Detail})
+	}
+	if i.started && i.own.unconfirmed != wasUnconfirmed {
+		i.react(e, nil)
 	}
 	if !i.started {
 		inherited := len(i.host.state.Held()) > 0

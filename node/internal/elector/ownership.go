@@ -20,6 +20,7 @@ type ownership struct {
 	groupTracks []vrrp.Tracked  // likewise, see policy.Input
 	override    *event.VIPOrder // in force
 	passed      bool            // see policy.Input
+	unconfirmed string          // likewise
 	next        *event.VIPOrder // the override behind the priority that is being set
 	failing     []string        // see vrrp.Evaluation
 	blocked     bool            // see event.Mute
@@ -97,6 +98,7 @@ func (i *instance) input(e *Elector) policy.Input {
 		Applied:     i.own.override,
 		Passed:      i.own.passed,
 		GroupTracks: i.own.groupTracks,
+		Unconfirmed: i.own.unconfirmed,
 	}
 }
 

@@ -31,6 +31,7 @@ type tracker struct {
 	stale   string          // why the latest attempts of a built-in check were skipped
 	staleAt time.Duration
 	pushed  int64 // the generation that added or changed it, until it first passes
+	silence silence
 }
 
 // TrackerStatus is what status shows of a vrrp_script, track_file and the like.
@@ -114,6 +115,9 @@ func (e *Elector) configureTrackers(c *config.Config) {
 			t.Tracker, t.judged, t.running, t.due, t.since, t.exit = old[at].Tracker, old[at].judged,
 				old[at].running, old[at].due, old[at].since, old[at].exit
 			t.pushed, t.stale, t.staleAt = old[at].pushed, old[at].stale, old[at].staleAt
+			if t.keepsIfSilent() {
+				t.silence = old[at].silence
+			}
 			t.Reconfigure(cfg)
 		} else if t.Tracker, t.due = vrrp.NewTracker(cfg), e.now; !e.causes.First {
 			t.pushed = e.generations.Number
@@ -185,6 +189,9 @@ func (e *Elector) tracker(kind vrrp.TrackKind, name string) *tracker {
 
 // deadline returns when the next run or the end of a delay is due.
 func (t *tracker) deadline() (time.Duration, bool) {
+	if t.silence.ends() {
+		return t.silence.doubtAt, true
+	}
 	if t.script != nil {
 		return t.due, !t.running
 	}
@@ -198,6 +205,11 @@ func (t *tracker) tick(e *Elector) {
 			t.changed(e)
 		}
 		return
+	}
+	if t.silence.ends() {
+		e.causes.Timer(e.now)
+		t.stopKeeping(t.silence.detail)
+		t.changed(e)
 	}
 	if t.running || t.due > e.now {
 		return
@@ -239,11 +251,16 @@ func (e *Elector) scriptResult(ev event.ScriptResult) {
 			}
 		}(t.Detail())
 	}
+	if t := e.tracker(vrrp.TrackScript, ev.Script); t != nil && t.keepsIfSilent() {
+		defer t.updateSilence(e, ev)
+	}
 	e.tracked(vrrp.TrackScript, ev.Script, func(t *tracker) bool {
 		t.running, t.exit, t.refusal = false, ev.ExitCode, ev.Refusal
 		was := t.stale
 		t.stale = ""
 		switch decided := t.Health() == vrrp.HealthGood || t.Health() == vrrp.HealthBad; {
+		case ev.Unanswered && t.keepsIfSilent() && t.Health() == vrrp.HealthGood:
+			return t.unanswered(e, event.ScriptOutcome(ev))
 		case t.script.Primary.V: // a host is the primary only while the script says so
 			if ev.ExitCode == 0 && t.Health() == vrrp.HealthGood { // this confirms the verdict of keepRole
 				t.judged, t.pushed = true, 0
@@ -315,6 +332,9 @@ func (e *Elector) badTrackers() (out []event.Condition) {
 			out = append(out, event.Condition{Kind: event.EventScriptStale, Subject: t.Config().Name, SinceAt: t.staleAt,
 				Text: fmt.Sprintf("vrrp_script %s cannot be run, so its last result (%s) stays in force: %s",
 					t.Config().Name, t.Health(), t.stale), Todo: t.remedy()})
+		}
+		if t.silence.reported {
+			out = append(out, t.silentCondition())
 		}
 		if t.Health() == vrrp.HealthDisabled {
 			out = append(out, event.Condition{Kind: event.EventScriptDisabled, Subject: t.Config().Name, Reported: true,

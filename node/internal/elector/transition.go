@@ -14,6 +14,7 @@ import (
 
 func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	if t.From == vrrp.Master {
+		t = i.endUnconfirmed(e, t)
 		i.endTenure(e.now)
 		i.reportYield(e, t)
 	}
@@ -157,6 +158,9 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 	}
 	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master && i.audit.due < never {
 		i.audit.due = min(i.audit.due, e.now+auditSoon) // find out how long there were two masters
+	}
+	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master && i.own.unconfirmed != "" {
+		i.doubtPrimary(e, n.Src.String()+" advertises "+i.cfg.Name) // a drained primary has priority 1 too
 	}
 	i.notifyNote(e, n)
 	if n.Kind != vrrp.NotePriority {

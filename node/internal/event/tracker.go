@@ -18,6 +18,8 @@ type ScriptResult struct {
 	Refusal  checker.Refusal // if Disabled
 	// Skipped means that this host could not attempt a built-in check, for example without a free socket.
 	Skipped bool
+	// Unanswered means that the server of a built-in HTTP check is stopped or stalled.
+	Unanswered bool
 	// Question is that of the RunScript. If it is empty, the result counts for whatever script has that name.
 	Question string
 }

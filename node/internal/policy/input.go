@@ -19,6 +19,8 @@ type Input struct {
 	// GroupTracks are the Tracks of its whole sync group. They matter only with an override.
 	GroupTracks []vrrp.Tracked
 	Boost       uint8 // the priority of a recent fast takeover; 0 if there was none
+	// Unconfirmed says why the "primary" script that the instance follows passes only by its last result.
+	Unconfirmed string
 
 	Overrides []event.VIPOrder // all that have not expired, oldest first
 	Applied   *event.VIPOrder  // the Decision.Override that is in force

@@ -31,6 +31,9 @@ func Decide(in *Input) Decision {
 		if limits.Barred = d.Override.Kind() == event.OverrideBarred; limits.Barred {
 			limits.Forbid = limits.Resign
 		}
+	} else {
+		// Only another primary can be BACKUP. It must win even if it may not preempt.
+		limits.Resign = in.Unconfirmed
 	}
 	// With automatic fast takeover a successor is likely after a stall, and it has the newer connections.
 	limits.YieldAfterStall = in.Settings.Auto && in.Settings.DeadInterval > 0
@@ -121,14 +124,17 @@ func (in *Input) override() *event.VIPOrder {
 	return found
 }
 
-// priority adds the tracking weights to base. A drain replaces the result, a failed check suspends the
-// raise of any other override, and the boost of a fast takeover is a lower bound.
+// priority adds the tracking weights to base. A drain or an unconfirmed primary replaces the result, a
+// failed check suspends the raise of any other override, and the boost of a fast takeover is a lower bound.
 func (in *Input) priority(base uint8, o *event.VIPOrder, checkFails bool) vrrp.Evaluation {
 	p := vrrp.Evaluate(base, in.Tracks)
 	why := ""
 	switch ended := in.Applied; {
 	case o != nil && o.Drains():
 		p.Priority, p.Lowered, p.Detail = 1, "", o.String()
+		return p
+	case in.Unconfirmed != "":
+		p.Priority, p.Lowered, p.Detail = 1, "", in.Unconfirmed
 		return p
 	case o != nil && checkFails:
 		p.Priority, why = in.whileFailing(o), o.String()+", but a check fails"

@@ -42,6 +42,7 @@ func lapsed(in *Input)       { in.Lease.Granted, in.Lease.Until = true, now }
 func heldByPeer(in *Input)   { in.Lease.Holder = "d2" }
 func inGrace(in *Input)      { in.Lease.Grace = now + time.Second }
 func storeDown(in *Input)    { in.Lease.Problem = "no majority" }
+func unconfirmed(in *Input)  { in.Unconfirmed = "no answer" }
 func commit(in *Input)       { in.Commit = true }
 
 func masterAt(p uint8) fact       { return func(in *Input) { in.Router.MasterPriority = p } }
@@ -113,6 +114,12 @@ func TestPrecedence(t *testing.T) {
 		{"address owner over lease", []fact{addressOwner, leased}, "priority 255"},
 		{"address owner over drain", []fact{addressOwner, given(drain)}, "priority 255"},
 		{"address owner over nopreempt", []fact{addressOwner, crashLoop, syncPending}, "priority 255"},
+
+		// A primary that passes only by its last result gives way like a drained director.
+		{"unconfirmed primary", []fact{master, unconfirmed}, "resign: no answer; priority 1"},
+		{"unconfirmed primary over failover and boost", []fact{master, unconfirmed, given(failover), boosted},
+			"resign: no answer; priority 1"},
+		{"drain over unconfirmed primary", []fact{master, unconfirmed, given(drain)}, drained},
 
 		// 2. May it hold the VIP?
 		{"no lease", []fact{leased}, noLease},
