@@ -4,7 +4,10 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
@@ -30,10 +33,7 @@ type patroniSite struct {
 	primary, replica string
 }
 
-func TestPatroniSoak(t *testing.T) {
-	if !testenv.Soak() {
-		return
-	}
+func newPatroniSite(t *testing.T) *patroniSite {
 	t.Parallel()
 	testenv.Need(t, "patroni", "patronictl", "psql", "etcd", "nft")
 	s := &patroniSite{pgSite: newPair(t), primary: "d1", replica: "d2"}
@@ -51,21 +51,107 @@ func TestPatroniSoak(t *testing.T) {
 	s.client.t, s.client.host = t, s.lab.Host("client")
 	wg.Go(func() { s.client.run(ctx) })
 	s.healthy()
+	return s
+}
 
-	s.stale.Store(s.replica, true)
-	wg.Go(func() { s.watch(ctx) })
-	for _, host := range []string{s.replica, s.primary} {
-		s.sh(host, "clusterd --upgrade")
-		s.steady(3*time.Second, s.primary, vip, "d1", "d2")
-		s.steady(time.Second, s.replica, replicaVIP, "d1", "d2")
-		s.healthy()
+func TestPatroni(t *testing.T) {
+	s := newPatroniSite(t)
+	t.Log("Patroni stalls on both hosts")
+	s.undisturbed(func() {
+		s.signal("STOP", "d1", "d2")
+		time.Sleep(5 * time.Second)
+		s.signal("CONT", "d1", "d2")
+	})
+	s.changes("switchover", s.switchOver, func() {})
+
+	t.Log("Patroni is paused, stopped and started again")
+	s.undisturbed(func() {
+		s.sh(s.primary, patronictl+"pause --wait")
+		// Its next cycle would release the lock of a stopped PostgreSQL, which the last step needs.
+		s.sh(s.primary, patronictl+"edit-config --force --quiet -s ttl=300 -s loop_wait=100")
+		s.stopPatroni("d1", "d2")
+		s.sh(s.primary, "clusterd --upgrade")
+		time.Sleep(4 * time.Second) // longer than any check needs to fail
+		s.restartPatroni("d1", "d2")
+	})
+
+	t.Log("PostgreSQL stops, and Patroni keeps the lock")
+	s.postgres(s.primary, "stop")
+	s.noOwner(vip)
+	s.owned(5*time.Second, s.replica, replicaVIP, "d1", "d2")
+	s.fails("d3", "clusterctl status --check", "CRITICAL")
+	s.postgres(s.replica, "stop")
+	s.noOwner(replicaVIP)
+	if status := s.askPatroni(s.primary, "/primary"); status != http.StatusOK {
+		t.Errorf("Patroni answers %d, so it has not kept the lock", status)
 	}
-	s.stale.Delete(s.replica)
+}
 
-	s.changes("switchover", func() {
-		s.sh(s.primary, "trap '' HUP; setsid -f "+patronictl+"switchover --force --candidate "+s.replica+
-			" >/run/switchover.log 2>&1")
-	}, func() {})
+// TestPatroniSilentSoak has the cases in which the last answer of a silent Patroni becomes wrong.
+func TestPatroniSilentSoak(t *testing.T) {
+	if !testenv.Soak() {
+		return
+	}
+	s := newPatroniSite(t)
+	t.Log("Patroni is stopped for longer than its ttl, during a push and an upgrade")
+	conf := string(readFile(t, "../examples/patroni.conf"))
+	s.undisturbed(func() {
+		s.sh(s.primary, patronictl+"pause --wait")
+		s.stopPatroni("d1", "d2")
+		expired := time.After(22 * time.Second)
+		s.fails("d1", "clusterctl push "+s.write("wrong.conf", strings.Replace(conf, "8008", "8009", 1)),
+			"leader marks no primary")
+		s.sh("d1", "clusterctl push "+s.write("other.conf", strings.Replace(conf, "fall 3", "fall 4", 1)))
+		s.sh(s.replica, "clusterd --upgrade")
+		<-expired
+		s.fails("d3", "clusterctl status --check", "DEGRADED", "gets no answer")
+		s.restartPatroni("d1", "d2")
+	})
+	s.healthy()
+
+	t.Log("PostgreSQL stops while Patroni is stopped, and nobody knows its role when it is back")
+	s.stopPatroni(s.primary)
+	s.postgres(s.primary, "stop")
+	s.noOwner(vip)
+	s.postgres(s.primary, "start")
+	s.staysUnowned(vip)
+	s.restartPatroni(s.primary)
+	s.healthy()
+
+	t.Log("a clusterd that starts while Patroni is stopped does not know the role either")
+	s.stopPatroni(s.primary)
+	s.sh(s.primary, "systemctl restart clusterd")
+	s.staysUnowned(vip)
+	s.restartPatroni(s.primary)
+	s.sh(s.primary, patronictl+"resume --wait")
+	s.healthy()
+
+	// The old primary stays writable, and its clients keep their connections, until the VIP moves.
+	s.changes("stalled Patroni", func() { s.signal("STOP", s.primary) }, func() {
+		s.deposed()
+		s.signal("CONT", s.replica)
+	})
+	s.sh("d1", "clusterctl drain "+s.replica+" --yes") // both now have priority 1
+	s.changes("killed Patroni", func() { s.signal("KILL", s.primary) }, func() {
+		s.deposed()
+		s.sh("d1", "clusterctl undrain "+s.primary)
+		s.startPatroni(s.replica)
+	})
+}
+
+func TestPatroniSoak(t *testing.T) {
+	if !testenv.Soak() {
+		return
+	}
+	s := newPatroniSite(t)
+	s.undisturbed(func() {
+		for _, host := range []string{s.replica, s.primary} {
+			s.sh(host, "clusterd --upgrade")
+			time.Sleep(3 * time.Second)
+			s.healthy()
+		}
+	})
+	s.changes("switchover", s.switchOver, func() {})
 	s.changes("stopped Patroni", func() { s.sh(s.primary, "kill $(cat /run/patroni.pid)") }, func() {
 		s.owned(20*time.Second, s.primary, replicaVIP, "d1", "d2")
 		s.prints("d3", "clusterctl status --check", "DEGRADED")
@@ -93,6 +179,116 @@ func TestPatroniSoak(t *testing.T) {
 }
 
 func (s *patroniSite) startPatroni(host string) { s.sh(host, "./patroni.sh "+host+" "+addresses[host]) }
+
+func (s *patroniSite) signal(name string, hosts ...string) {
+	for _, host := range hosts {
+		s.sh(host, "kill -"+name+" $(cat /run/patroni.pid)")
+	}
+}
+
+// stopPatroni waits until the process has ended, or is a zombie.
+func (s *patroniSite) stopPatroni(hosts ...string) {
+	s.signal("TERM", hosts...)
+	for _, host := range hosts {
+		s.sh(host, "while grep -qs patroni /proc/$(cat /run/patroni.pid)/cmdline; do sleep 0.1; done")
+	}
+}
+
+// restartPatroni starts Patroni beside a running PostgreSQL, and waits until it reports the right role.
+func (s *patroniSite) restartPatroni(hosts ...string) {
+	for _, host := range hosts {
+		s.startPatroni(host)
+	}
+	for _, host := range hosts {
+		path := map[string]string{s.primary: "/primary", s.replica: "/replica"}[host]
+		s.check(poll.Until(s.ctx, time.Minute, "Patroni on "+host,
+			poll.True(func() bool { return s.askPatroni(host, path) == http.StatusOK })))
+	}
+}
+
+// askPatroni returns the status of a path, or 0.
+func (s *patroniSite) askPatroni(host, path string) int {
+	client := http.Client{Timeout: 5 * time.Second,
+		Transport: &http.Transport{DialContext: s.lab.Host("client").DialContext, DisableKeepAlives: true}}
+	resp, err := client.Get("http://" + net.JoinHostPort(addresses[host], "8008") + path)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = resp.Body.Close() }()
+	_, _ = io.Copy(io.Discard, resp.Body)
+	return resp.StatusCode
+}
+
+func (s *patroniSite) switchOver() {
+	s.sh(s.primary, "trap '' HUP; setsid -f "+patronictl+"switchover --force --candidate "+s.replica+
+		" >/run/switchover.log 2>&1")
+}
+
+// postgres runs pg_ctl behind Patroni's back.
+func (s *patroniSite) postgres(host, action string) {
+	s.sh(host, "cd / && setpriv --reuid postgres --regid postgres --init-groups "+
+		"$(find /usr/lib/postgresql -name pg_ctl | sort -V | tail -n 1) -D /var/lib/patroni-lab/data "+
+		"-l /var/lib/patroni-lab/log "+action)
+}
+
+func (s *patroniSite) noOwner(addr netip.Addr) {
+	s.Helper()
+	s.eventually(2*time.Second, addr.String()+" is released", func() string {
+		return strings.Join(s.owners(addr, "d1", "d2"), " ")
+	})
+}
+
+func (s *patroniSite) staysUnowned(addr netip.Addr) {
+	s.Helper()
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if owners := s.owners(addr, "d1", "d2"); len(owners) > 0 {
+			s.Fatalf("%v took %s without an answer from Patroni", owners, addr)
+		}
+	}
+}
+
+// deposed expects that the former primary, which still accepts writes, has neither VIP.
+func (s *patroniSite) deposed() {
+	s.Helper()
+	if why := s.notPrimary(s.replica); why != "" {
+		s.Errorf("%s has not stayed writable: %s", s.replica, why)
+	}
+	s.owned(5*time.Second, s.primary, replicaVIP, "d1", "d2")
+	s.steady(4*time.Second, s.primary, replicaVIP, "d1", "d2")
+	s.steady(time.Second, s.primary, vip, "d1", "d2")
+	s.prints("d3", "clusterctl why PRIMARY", "which marks the primary")
+}
+
+// undisturbed expects that neither VIP moves while act runs and for a second afterwards, and that a session
+// through each of them goes on.
+func (s *patroniSite) undisturbed(act func()) {
+	s.Helper()
+	ctx, cancel := context.WithCancel(s.ctx)
+	var wg sync.WaitGroup
+	defer func() { cancel(); wg.Wait() }()
+	owners := map[netip.Addr]string{vip: s.primary, replicaVIP: s.replica}
+	wg.Go(func() {
+		if seen := s.world.watch(ctx, owners, []string{"d1", "d2"}); len(seen.absent) > 0 {
+			s.Errorf("of %d polls, these did not find %v: %v", seen.looks, owners, seen.absent)
+		}
+	})
+	for addr := range owners {
+		pg, err := s.connect(addr.String())
+		s.check(err)
+		wg.Go(func() {
+			defer func() { _ = pg.Close() }()
+			for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+				if _, err := pg.exchange("Q", "SELECT count(*) FROM orders"); err != nil {
+					s.Errorf("the session through %s: %v", addr, err)
+					return
+				}
+			}
+		})
+	}
+	act()
+	time.Sleep(time.Second)
+	s.serves(s.primary)
+}
 
 func (s *patroniSite) showPatroni() {
 	for _, host := range []string{"d1", "d2"} {
@@ -140,21 +336,29 @@ func (s *patroniSite) changes(name string, fault, repair func()) {
 	})
 }
 
-// notPrimary asks a host's PostgreSQL directly. It returns "" if that accepts writes.
-func (s *patroniSite) notPrimary(host string) string {
+// connect opens a session from the client.
+func (s *patroniSite) connect(addr string) (pgConn, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, time.Second)
 	defer cancel()
-	conn, err := s.lab.Host("client").DialContext(ctx, "tcp", net.JoinHostPort(addresses[host], "5432"))
+	conn, err := s.lab.Host("client").DialContext(ctx, "tcp", net.JoinHostPort(addr, "5432"))
+	if err != nil {
+		return pgConn{}, err
+	}
+	pg := pgConn{conn, bufio.NewReader(conn)}
+	if _, err = pg.exchange("", "\x00\x03\x00\x00user\x00postgres\x00"); err != nil {
+		_ = conn.Close()
+	}
+	return pg, err
+}
+
+// notPrimary asks a host's PostgreSQL directly. It returns "" if that accepts writes.
+func (s *patroniSite) notPrimary(host string) string {
+	pg, err := s.connect(addresses[host])
 	if err != nil {
 		return err.Error()
 	}
-	defer func() { _ = conn.Close() }()
-	pg := pgConn{conn, bufio.NewReader(conn)}
-	var rows []string
-	if _, err = pg.exchange("", "\x00\x03\x00\x00user\x00postgres\x00"); err == nil {
-		rows, err = pg.exchange("Q", "SELECT 1 WHERE NOT pg_is_in_recovery()")
-	}
-	if len(rows) == 0 {
+	defer func() { _ = pg.Close() }()
+	if rows, err := pg.exchange("Q", "SELECT 1 WHERE NOT pg_is_in_recovery()"); len(rows) == 0 {
 		return fmt.Sprint("no primary: ", err)
 	}
 	return ""

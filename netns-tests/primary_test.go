@@ -29,21 +29,23 @@ func newPair(t *testing.T) *pgSite {
 	return s
 }
 
-// mockPatroni answers the paths of examples/patroni.conf and /replica on a host, and returns the switch for its
-// role. The path /once passes one time on the primary.
+// mockPatroni answers the paths of examples/patroni.conf and /replica on a host, and accepts connections for
+// PostgreSQL. It returns the switch for its role. The path /once passes one time on the primary.
 func (w *world) mockPatroni(host string, primary bool) *atomic.Bool {
 	role, asked := new(atomic.Bool), new(atomic.Bool)
 	role.Store(primary)
-	ln, err := w.lab.Host(host).Listen("tcp", "127.0.0.1:8008")
-	w.check(err)
 	server := &http.Server{Handler: http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		leads := role.Load() && (r.URL.Path == "/primary" || r.URL.Path == "/once" && !asked.Swap(true))
-		if r.URL.Path != "/read-only" && !leads && (r.URL.Path != "/replica" || role.Load()) {
+		if r.URL.Path != "/read-only" && r.URL.Path != "/health" && !leads && (r.URL.Path != "/replica" || role.Load()) {
 			out.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})}
-	go func() { _ = server.Serve(ln) }()
 	w.Cleanup(func() { _ = server.Close() })
+	for _, addr := range []string{"127.0.0.1:8008", "127.0.0.1:5432"} {
+		ln, err := w.lab.Host(host).Listen("tcp", addr)
+		w.check(err)
+		go func() { _ = server.Serve(ln) }()
+	}
 	return role
 }
 
@@ -65,23 +67,17 @@ func (s *pgSite) settled(primary, replica string) {
 	s.sh("d3", "clusterctl wait --for=healthy --timeout 60s")
 }
 
-// patientExample is examples/patroni.conf with timers that tolerate the stalls of a busy machine.
-func (s *pgSite) patientExample() string {
-	return strings.NewReplacer("fall 2\n", "fall 2\n    timeout 4\n", "advert_int 0.2", "advert_int 1").
-		Replace(string(readFile(s, "../examples/patroni.conf")))
-}
-
 func TestPrimary(t *testing.T) {
 	t.Parallel()
 	s := newPair(t)
 	d1, d2 := s.mockPatroni("d1", false), s.mockPatroni("d2", true)
-	conf := s.patientExample()
+	conf := string(readFile(t, "../examples/patroni.conf"))
 
 	// The replica's FAULT does not roll back the push that introduces the check.
 	plain := strings.Replace(conf, "        leader\n", "        readable\n", 1)
 	plain = strings.Replace(plain, "leader weight 50 reverse", "", 1)
 	s.sh("d1", "clusterctl push --watch 0 "+s.write("plain.conf", plain))
-	s.sh("d1", "clusterctl push "+s.write("patroni.conf", conf))
+	s.sh("d1", "clusterctl push examples/patroni.conf")
 	s.settled("d2", "d1")
 	s.prints("d1", "clusterctl status", "d1 standby")
 	s.sh("d1", "! clusterctl doctor | grep -e vrrp.fault -e vrrp.priority")
@@ -90,13 +86,17 @@ func TestPrimary(t *testing.T) {
 
 	// A wrong check is refused before it can move the VIP. One that fails only later is rolled back.
 	push := func(path string) string {
-		return "clusterctl push " + s.write("wrong.conf", strings.Replace(conf, "/primary", path, 1))
+		return "clusterctl push " + s.write("wrong.conf", strings.Replace(conf, "path /primary", "path "+path, 1))
 	}
 	stayed := s.watchVIP("d2", []string{"d1", "d2"})
 	s.fails("d1", push("/primry"), "leader marks no primary", "503", "nothing was changed")
 	s.fails("d1", push("/read-only"), "leader marks more than one primary", "nothing was changed")
 	s.fails("d1", push("/replica"), "leader marks d1 as the primary, but the running check marks d2")
 	s.fails("d1", push("/primry")+" --dry-run", "leader marks no primary")
+	s.fails("d1", "clusterctl push "+s.write("wrong.conf", strings.Replace(conf, "8008", "8009", 1)),
+		"leader marks no primary", "connection refused")
+	s.fails("d1", "clusterctl push "+s.write("wrong.conf", strings.Replace(conf, "timeout 6", "primary", 1)),
+		"wrong.conf:", "TCP_CHECK cannot tell a primary from a replica")
 	stayed()
 	s.fails("d1", push("/once"), "was rolled back", "leader marks no primary", "503")
 	s.settled("d2", "d1")
@@ -137,10 +137,9 @@ func TestPrimary(t *testing.T) {
 func TestPrimaryStandalone(t *testing.T) {
 	t.Parallel()
 	s := &pgSite{desk: newDesk(t, "", []manual.Step{{Command: "clusterctl init"}})} // without a cluster
-	conf := s.write("patroni.conf", s.patientExample())
 	for _, host := range []string{"d1", "d2"} {
 		s.mockPatroni(host, host == "d1")
-		s.sh(host, "cp "+conf+" /etc/keepalived/keepalived.conf && clusterd -f /etc/keepalived/keepalived.conf")
+		s.sh(host, "cp examples/patroni.conf /etc/keepalived/keepalived.conf && clusterd -f /etc/keepalived/keepalived.conf")
 	}
 	s.owned(20*time.Second, "d1", vip, "d1", "d2")
 	s.owned(20*time.Second, "d2", replicaVIP, "d1", "d2")
