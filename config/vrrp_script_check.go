@@ -244,6 +244,11 @@ func (c *Config) newScriptFeature() string {
 	return ""
 }
 
+// KeepsIfSilent reports whether a vrrp_script has keep_if_silent, which releases up to rules 7 do not know.
+func (c *Config) KeepsIfSilent() bool {
+	return slices.ContainsFunc(c.Scripts, func(s *Script) bool { return s.KeepIfSilent.Set })
+}
+
 // MarksPrimary reports whether there is a vrrp_script of that name with "primary".
 func (c *Config) MarksPrimary(script string) bool {
 	return slices.ContainsFunc(c.Scripts, func(s *Script) bool { return s.Name == script && s.Primary.V })

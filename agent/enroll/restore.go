@@ -106,9 +106,14 @@ func FormerID(r *api.Recovery, members []cluster.Member, joins cluster.Member) u
 func initialSchema(o InitOptions, content []cluster.Op) int {
 	version := rules.Initial(content)
 	if o.Backup != nil {
-		if cfg := activeConfig(o.Backup, o.Name); cfg != nil {
-			need, _ := rules.NeededBy(cfg)
-			return max(version, need)
+		switch cfg := activeConfig(o.Backup, o.Name); {
+		case cfg == nil:
+		case cfg.KeepsIfSilent():
+			return max(version, rules.KeepIfSilent)
+		case cfg.NewFeature() != "":
+			return max(version, rules.NewFeatures)
+		case cfg.Cluster.BGP != nil:
+			return max(version, rules.BGP)
 		}
 	}
 	return version

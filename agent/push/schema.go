@@ -11,15 +11,23 @@ import (
 // neededSchema returns the store schema version that the push needs, and the feature that needs it.
 func (p *push) neededSchema() (version int, feature string) {
 	version, feature = rules.Needed(&p.gen), fmt.Sprintf("a configuration larger than %d MiB", cluster.MaxFileBytes>>20)
+	for _, cfg := range p.configs {
+		if cfg.KeepsIfSilent() {
+			return rules.KeepIfSilent, "keep_if_silent"
+		}
+	}
 	localAS := map[int]bool{}
 	for _, cfg := range p.configs {
 		if b := cfg.Cluster.BGP; b != nil && b.LocalAS.Set && len(b.ActiveActive) > 0 {
-			if localAS[b.LocalAS.V] = true; len(localAS) > 1 && version < rules.NewFeatures {
-				version, feature = rules.NewFeatures, "active_active with different values of local_as"
+			if localAS[b.LocalAS.V] = true; len(localAS) > 1 {
+				return rules.NewFeatures, "active_active with different values of local_as"
 			}
 		}
-		if need, name := rules.NeededBy(cfg); need > version {
-			version, feature = need, name
+		if name := cfg.NewFeature(); name != "" {
+			return rules.NewFeatures, name
+		}
+		if cfg.Cluster.BGP != nil && version < rules.BGP {
+			version, feature = rules.BGP, "the bgp block"
 		}
 	}
 	return version, feature

@@ -1,13 +1,11 @@
 package rules
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/config"
 )
 
 // KeyVersion says which version of the rules the members judge committed entries by, and so what
@@ -32,8 +30,8 @@ const (
 	BGP = 6
 	// NewFeatures does the same for what config.Config.NewFeature names, and for KeyVariables.
 	NewFeatures = 7
-	// keepIfSilent does the same for that keyword.
-	keepIfSilent = 8
+	// KeepIfSilent does the same for that keyword.
+	KeepIfSilent = 8
 )
 
 // ruled is the version that committed entries are judged by, 0: they are not.
@@ -63,21 +61,6 @@ func Needed(g *cluster.Generation) int {
 		return largeGenerations
 	}
 	return 0
-}
-
-// NeededBy returns the version that a cluster must use to run a configuration, and the feature that needs it.
-// It returns 0 if every release can run it.
-func NeededBy(c *config.Config) (version int, feature string) {
-	if slices.ContainsFunc(c.Scripts, func(s *config.Script) bool { return s.KeepIfSilent.Set }) {
-		return keepIfSilent, "keep_if_silent"
-	}
-	if name := c.NewFeature(); name != "" {
-		return NewFeatures, name
-	}
-	if c.Cluster.BGP != nil {
-		return BGP, "the bgp block"
-	}
-	return 0, ""
 }
 
 // Initial returns the version of a new cluster whose store starts with content, such as a backup.
