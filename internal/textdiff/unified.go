@@ -15,20 +15,19 @@ const context = 3
 // Unified compares two texts line by line, in the format of diff -u. The library finds the changes. Its
 // own output has wrong line numbers after a hunk that joins two changes, and costs several times as much.
 func Unified(oldName, newName, was, is string) string {
-	if was == is {
-		return ""
-	}
-	old, now := split(was), split(is)
-	changes := lcs.DiffLines(old, now)
-	// The result may be as large as both texts, so it is measured first and allocated once.
-	header := fmt.Sprintf("--- %s\n+++ %s\n", oldName, newName)
-	size := len(header)
-	writeHunks(old, now, changes, func(s string) { size += len(s) })
 	var out strings.Builder
-	out.Grow(size)
-	out.WriteString(header)
-	writeHunks(old, now, changes, func(s string) { out.WriteString(s) })
+	Write(func(s string) { out.WriteString(s) }, oldName, newName, was, is)
 	return out.String()
+}
+
+// Write passes the result of Unified to add in pieces, because it may be as large as both texts. No piece
+// ends within a character.
+func Write(add func(string), oldName, newName, was, is string) {
+	if was != is {
+		old, now := split(was), split(is)
+		add(fmt.Sprintf("--- %s\n+++ %s\n", oldName, newName))
+		writeHunks(old, now, lcs.DiffLines(old, now), add)
+	}
 }
 
 func writeHunks(old, now []string, changes []lcs.Diff, add func(string)) {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"unsafe"
+	"weak"
 
 	"quorate/config"
 	"quorate/internal/console"
@@ -40,6 +42,41 @@ type Disk struct {
 	// streams has what was read from standard input, pipes and devices. Commands read a file several
 	// times, and these would be empty the second time.
 	streams map[string]stream
+	// large has the large files that are still in memory. Each reading of a file may refer to its text,
+	// and would otherwise keep a copy of its own.
+	large map[string]largeFile
+}
+
+// minLarge is the size from which a file is shared.
+const minLarge = 1 << 20
+
+type largeFile struct {
+	text weak.Pointer[byte]
+	info fs.FileInfo
+}
+
+// readShared reads a file, unless it is large, unchanged and still in memory.
+func (d *Disk) readShared(path string) ([]byte, error) {
+	info, err := os.Stat(path)
+	if err != nil || info.Size() < minLarge {
+		return d.Source.ReadFile(path)
+	}
+	old := d.large[path]
+	if text := old.text.Value(); text != nil && sameVersion(old.info, info) {
+		return unsafe.Slice(text, info.Size()), nil
+	}
+	text, err := d.Source.ReadFile(path)
+	if err == nil && int64(len(text)) == info.Size() {
+		if d.large == nil {
+			d.large = map[string]largeFile{}
+		}
+		d.large[path] = largeFile{weak.Make(&text[0]), info}
+	}
+	return text, err
+}
+
+func sameVersion(a, b fs.FileInfo) bool {
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
 type stream struct {
@@ -60,7 +97,7 @@ func (d *Disk) ReadFile(path string) ([]byte, error) {
 			s.err = fmt.Errorf("standard input: %w", s.err)
 		}
 	default:
-		s.text, s.err = d.Source.ReadFile(path)
+		s.text, s.err = d.readShared(path)
 		if mode, err := d.Source.Mode(path); err != nil || mode.IsRegular() {
 			return s.text, s.err
 		}

@@ -2,8 +2,11 @@ package configcmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
+	"io"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -123,6 +126,11 @@ func skippedIncludes(f input.Config, ds config.Diagnostics) config.Diagnostics {
 
 const includeUnreadable = "include-unreadable"
 
+// withoutNotes drops the notes, such as that a wildcard matches no file.
+func withoutNotes(ds config.Diagnostics) config.Diagnostics {
+	return slices.DeleteFunc(slices.Clone(ds), func(d config.Diagnostic) bool { return d.Severity == config.Info })
+}
+
 // warnSkippedIncludes reports the includes of a local file that are missing from a result.
 // It returns whether there are any.
 func warnSkippedIncludes(c *cli.Session, f input.Config, ds config.Diagnostics, result string) bool {
@@ -153,90 +161,122 @@ func unmasked(old, now input.Config, director string) input.Config {
 // shown selects the parts of diff's text output.
 type shown struct{ textOnly, planOnly bool }
 
-// comparison is how two configurations differ for one director.
+// comparison is how two configurations differ for one director. Two large files have no room for their
+// settings, their changes and their texts at once, so each is dropped before the next is needed.
 type comparison struct {
-	found   [2]config.Diagnostics // of the old and the new one, without those about masked passwords
-	faulty  [2]bool               // see countsErrors
-	changes []diff.Change
-	others  []string // see changedFor
-	text    string
+	files    [2]input.Config // old and new
+	director string
+	found    [2]config.Diagnostics // see findings
+	faulty   [2]bool               // see countsErrors
+	changes  []diff.Change
+	others   []string // see changedFor
 }
 
-// compare first compares the settings and then the texts, so that it never has both in memory.
-func compare(c *cli.Session, old, now input.Config, director string, withOthers bool) (comparison, error) {
-	var out comparison
-	files := [2]input.Config{old, now}
-	for i, f := range files {
-		if err := f.Complete(c, director); err != nil {
-			return out, err
+// compareSettings fills in the comparison, and frees the parsed configurations.
+func (p *comparison) compareSettings(c *cli.Session, withOthers bool) error {
+	for i, f := range p.files {
+		if err := f.Complete(c, p.director); err != nil {
+			return err
 		}
-		out.found[i], out.faulty[i] = findings(f, director), countsErrors(f, director)
+		p.found[i], p.faulty[i] = findings(f, p.director), countsErrors(f, p.director)
 	}
-	out.changes = changesBetween(old.Read(director).Config, now.Read(director).Config)
+	old, now := p.files[0], p.files[1]
+	p.changes = changesBetween(old.Read(p.director).Config, now.Read(p.director).Config)
 	if withOthers {
-		out.others = changedFor(old, now, director, out.changes)
+		p.others = changedFor(old, now, p.director, p.changes)
 	}
 	old.Forget()
 	now.Forget()
-	var texts [2]string
-	for i, f := range files {
-		var ds config.Diagnostics
-		texts[i], ds = config.Print(f.Main, f.Source, config.Options{ConfigID: director}, config.PrintOptions{})
-		if err := input.Refuse(c, ds.Oversized(), f.Source); err != nil {
-			return out, err
-		}
+	return nil
+}
+
+// takeChanges returns the changes, and forgets them.
+func (p *comparison) takeChanges() []diff.Change {
+	list := p.changes
+	if p.changes = nil; list == nil {
+		return []diff.Change{}
 	}
-	out.text = textdiff.Unified(old.Name, now.Name, texts[0], texts[1])
-	return out, nil
+	return list
+}
+
+// writeText passes the unified diff to add.
+func (p *comparison) writeText(c *cli.Session, add func(string)) error {
+	var texts [2]string
+	for i, f := range p.files {
+		runtime.GC() // a text needs one large piece of memory, which garbage would fragment
+		text, ds := config.Print(f.Main, f.Source, config.Options{ConfigID: p.director}, config.PrintOptions{})
+		if err := input.Refuse(c, ds.Oversized(), f.Source); err != nil {
+			return err
+		}
+		texts[i] = text
+	}
+	textdiff.Write(add, p.files[0].Name, p.files[1].Name, texts[0], texts[1])
+	return nil
+}
+
+// refuseFaulty refuses a file with errors if no difference is found, because that result would mislead.
+func (p *comparison) refuseFaulty(c *cli.Session) error {
+	i := slices.Index(p.faulty[:], true)
+	if i < 0 || len(p.changes) > 0 {
+		return nil
+	}
+	differ := false
+	if err := p.writeText(c, func(string) { differ = true }); err != nil || differ {
+		return err
+	}
+	return input.Invalid(c, p.found[i], p.files[i].Source, "")
 }
 
 func showDiff(c *cli.Session, old, now input.Config, director string, show shown) error {
-	old = unmasked(old, now, director)
-	found, err := compare(c, old, now, director, c.Output == "table" && !show.textOnly)
-	if err != nil {
+	p := &comparison{files: [2]input.Config{unmasked(old, now, director), now}, director: director}
+	if err := p.compareSettings(c, c.Output == "table" && !show.textOnly); err != nil {
+		return err
+	}
+	if err := p.refuseFaulty(c); err != nil {
 		return err
 	}
 	skipped := false
-	for i, f := range []input.Config{old, now} {
-		ds := found.found[i]
-		if found.faulty[i] && len(found.changes) == 0 && found.text == "" { // it must not pass for "no difference"
-			return input.Invalid(c, ds, f.Source, "")
-		}
-		skipped = warnSkippedIncludes(c, f, ds, "the comparison") || skipped
-		if ds.HasErrors() {
+	for i, f := range p.files {
+		skipped = warnSkippedIncludes(c, f, p.found[i], "the comparison") || skipped
+		if p.found[i].HasErrors() {
 			console.Say(c.Err,
 				"clusterctl: %s has %s; comparing only the valid parts (for details: clusterctl check)\n",
-				console.Clean(f.Name), strings.SplitN(api.Findings(ds), ",", 2)[0])
+				console.Clean(f.Name), strings.SplitN(api.Findings(p.found[i]), ",", 2)[0])
 		}
 	}
+	var textErr error
 	if c.Output == "json" {
-		if found.changes == nil {
-			found.changes = []diff.Change{}
-		}
-		return printObject(c, map[string]any{"node": director, "changes": found.changes, "text": found.text})
+		err := printObject(c, map[string]any{"node": director, "changes": later(func() any { return p.takeChanges() }),
+			"text": pieces(func(add func(string)) { textErr = p.writeText(c, add) })})
+		return cmp.Or(textErr, err)
 	}
-	out := bufio.NewWriter(c.Out)
-	if !show.textOnly {
-		if len(found.changes) == 0 {
-			caveat := ""
-			if skipped {
-				caveat = ", but some includes were not compared"
-			}
-			console.Say(out, "nothing changes for director %s%s\n", console.Clean(director), caveat)
-		}
-		for _, x := range found.changes {
-			console.Say(out, "%s\n", console.Clean(x.String()))
-		}
-		for _, name := range found.others {
-			console.Say(out, "director %s has changes that are not shown above; to see them, "+
-				"add --node %[1]s\n", console.Clean(name))
-		}
+	out, gap := bufio.NewWriter(c.Out), ""
+	if changes := p.takeChanges(); !show.textOnly {
+		showChanges(out, changes, director, p.others, skipped)
+		gap = "\n"
 	}
-	if !show.planOnly && found.text != "" {
-		if !show.textOnly {
-			console.Say(out, "\n")
-		}
-		_, _ = out.WriteString(console.Clean(found.text)) // Flush returns the error
+	if !show.planOnly {
+		textErr = p.writeText(c, func(s string) {
+			_, _ = out.WriteString(gap + console.Clean(s)) // Flush returns the error
+			gap = ""
+		})
 	}
-	return out.Flush()
+	return cmp.Or(textErr, out.Flush())
+}
+
+func showChanges(out io.Writer, changes []diff.Change, director string, others []string, skippedIncludes bool) {
+	if len(changes) == 0 {
+		caveat := ""
+		if skippedIncludes {
+			caveat = ", but some includes were not compared"
+		}
+		console.Say(out, "nothing changes for director %s%s\n", console.Clean(director), caveat)
+	}
+	for _, x := range changes {
+		console.Say(out, "%s\n", console.Clean(x.String()))
+	}
+	for _, name := range others {
+		console.Say(out, "director %s has changes that are not shown above; to see them, "+
+			"add --node %[1]s\n", console.Clean(name))
+	}
 }

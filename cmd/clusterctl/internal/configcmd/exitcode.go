@@ -122,9 +122,7 @@ func checkOperand(c *cli.Session, f input.Config, director string) error {
 func refuseMissingIncludes(c *cli.Session, old, now input.Config, directors []string) error {
 	for _, name := range directors {
 		for _, f := range []input.Config{old, now} {
-			// A wildcard may match nothing, and then has only a note.
-			missing := slices.DeleteFunc(skippedIncludes(f, findings(f, name)),
-				func(d config.Diagnostic) bool { return d.Severity == config.Info })
+			missing := skippedIncludes(f, withoutNotes(findings(f, name)))
 			if len(missing) > 0 && !old.Stored() {
 				return cannotCompare(missing[0])
 			}

@@ -29,6 +29,9 @@ func printObject(c *cli.Session, fields map[string]any) error {
 // later is a value that printObject computes when it is due, and forgets once it is printed.
 type later func() any
 
+// pieces is a string that is printed as it is produced. No piece may end within a character.
+type pieces func(add func(string))
+
 // resolve computes v if it is a later.
 func resolve(v any) any {
 	if compute, ok := v.(later); ok {
@@ -63,7 +66,10 @@ func (p *jsonPrinter) encode(v any, indent string) []byte {
 func (p *jsonPrinter) value(v any, indent string) {
 	inner := indent + "  "
 	fields, _ := v.(map[string]any)
-	text, _ := v.(string)
+	if text, ok := v.(string); ok {
+		v = pieces(func(add func(string)) { add(text) })
+	}
+	text, _ := v.(pieces)
 	switch list := reflect.ValueOf(v); {
 	case len(fields) > 0:
 		before := "{\n"
@@ -81,23 +87,33 @@ func (p *jsonPrinter) value(v any, indent string) {
 			before = ",\n"
 		}
 		p.write("\n", indent, "]")
-	case text != "":
+	case text != nil:
 		p.text(text)
 	default:
 		_, _ = p.out.Write(p.encode(v, indent))
 	}
 }
 
-func (p *jsonPrinter) text(s string) {
-	p.write(`"`)
-	for s != "" {
-		n := min(len(s), 32<<10)
-		for n < len(s) && !utf8.RuneStart(s[n]) {
-			n++
-		}
-		quoted := p.encode(s[:n], "")
+func (p *jsonPrinter) text(produce pieces) {
+	const batchSize = 32 << 10
+	var batch []byte
+	flush := func() {
+		quoted := p.encode(string(batch), "")
 		_, _ = p.out.Write(quoted[1 : len(quoted)-1])
-		s = s[n:]
+		batch = batch[:0]
 	}
+	p.write(`"`)
+	produce(func(s string) {
+		for s != "" {
+			n := min(len(s), batchSize)
+			for n < len(s) && !utf8.RuneStart(s[n]) {
+				n++
+			}
+			if batch, s = append(batch, s[:n]...), s[n:]; len(batch) >= batchSize {
+				flush()
+			}
+		}
+	})
+	flush()
 	p.write(`"`)
 }

@@ -150,7 +150,7 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 		}
 		err = printObject(c, doc)
 	} else {
-		warnSkippedIncludes(c, file, ds, "the output")
+		warnSkippedIncludes(c, file, withoutNotes(ds), "the output")
 		_, err = io.WriteString(c.Out, text)
 	}
 	if err != nil || !ds.HasErrors() {
