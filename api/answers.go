@@ -23,7 +23,8 @@ type answers struct {
 }
 
 const (
-	nodePath = "/api/v1/node"
+	nodePath  = "/api/v1/node"
+	storePath = "/api/v1/store"
 	// maxStatus bounds the status of a member, which every member asks for whenever somebody looks.
 	maxStatus = 4 << 20
 	maxWord   = 4 << 10 // characters of one text in an answer
@@ -57,7 +58,12 @@ func (a answers) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, Errorf(CodeInternal, "%s%s%d MB for %s", a.member, TooMuch, most>>20,
 			req.URL.Path).Because(problem.Oversized).WithHint("%s", Intruded(a.member))
 	}
-	res.Body, res.ContentLength = io.NopCloser(bytes.NewReader(cleanTexts(b))), -1
+	// The store's certificates and content are data, not text for people, and must arrive whole.
+	isData := req.Method == http.MethodGet && req.URL.Path == storePath && res.StatusCode == http.StatusOK
+	if !isData {
+		b = cleanTexts(b)
+	}
+	res.Body, res.ContentLength = io.NopCloser(bytes.NewReader(b)), -1
 	res.Status = fmt.Sprint(res.StatusCode, " ", http.StatusText(res.StatusCode))
 	return res, nil
 }
