@@ -135,6 +135,8 @@ type Status struct {
 type EtcdStatus struct {
 	Endpoints []string `json:"endpoints"`
 	Error     string   `json:"error,omitempty"` // why it is of no use
+	// Todo is the remedy, and is set only if this member's credentials are known to be the cause.
+	Todo string `json:"todo,omitempty"`
 }
 
 // Refusal is something that was sent to a member and is wrong.

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"quorate/api"
@@ -55,6 +56,7 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 			`(see df and journalctl -u clusterd); clusterd retries automatically. If the store is damaged, see `+
 			`"Rejoin a director" in docs/incidents.md`)
 	}
+	s.checkEtcdAccess(&n, st, reports)
 	s.checkRefusals(n.Name, st.Store.Refused)
 	s.checkGeneration(&n, st.Generation)
 	n.Generation = st.Generation.Saved
@@ -64,6 +66,22 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	}
 	s.checkLag(&n)
 	s.Nodes = append(s.Nodes, n)
+}
+
+// checkEtcdAccess reports a director that etcd locks out while others have quorum. If the director does not know that
+// its credentials are the cause, the evidence is that it has not followed the migration to new ones.
+func (s *Status) checkEtcdAccess(n *NodeLine, st *api.NodeStatus, reports []Report) {
+	e := st.Store.Etcd
+	if e == nil || !s.Quorum || st.Store.HasQuorum {
+		return
+	}
+	missedMigration := st.Store.Applied > 0 && slices.ContainsFunc(reports, func(r Report) bool {
+		return r.Status != nil && r.Status.Store.Etcd != nil && r.Status.Migrations > st.Migrations
+	})
+	if e.Todo != "" || missedMigration {
+		s.impair(n, problem.StoreCredentials, "cannot use etcd: "+e.Error, "on "+n.Name+": "+
+			cmp.Or(e.Todo, "if this lasts, repeat the last clusterctl migrate --to etcd there"))
+	}
 }
 
 // impair adds a problem that keeps a director from being ready.

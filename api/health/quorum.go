@@ -38,7 +38,7 @@ func (s *Status) mergeQuorum(reports []Report) {
 	case s.Etcd != "":
 		text, todo = fmt.Sprintf("NO QUORUM: cannot use etcd at %s: %s", s.Etcd,
 			cmp.Or(s.etcdError, "no answer yet")),
-			"for details: etcdctl endpoint health"
+			cmp.Or(s.etcdTodo, "for details: etcdctl endpoint health")
 	case len(strange) > 0 && len(silent) == 0:
 		text, todo = fmt.Sprintf("NO QUORUM: the other directors no longer accept this director (%s) as a "+
 			"member", s.From), ""

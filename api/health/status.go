@@ -59,8 +59,8 @@ type Status struct {
 	// unleased says why there is no majority, without which takeover quorum has nobody own an
 	// address; its Todo is the way to one.
 	unleased *Problem
-	// why the etcd is of no use to From
-	etcdError string
+	// why the etcd is of no use to From, and the remedy if its credentials are the cause
+	etcdError, etcdTodo string
 }
 
 // NodeLine is one director in Status.
@@ -212,7 +212,7 @@ func (s *Status) chooseView(reports []Report) cluster.Status {
 			s.Cluster, s.Standalone = r.Status.Cluster.Name, r.Status.Standalone
 			s.Generation = r.Status.Generation.Saved
 			if e := r.Status.Store.Etcd; e != nil {
-				s.Etcd, s.etcdError = strings.Join(e.Endpoints, ", "), e.Error
+				s.Etcd, s.etcdError, s.etcdTodo = strings.Join(e.Endpoints, ", "), e.Error, e.Todo
 			}
 		}
 		if r.Status.StoreError != "" || !r.Status.Store.HasQuorum {

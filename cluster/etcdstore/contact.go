@@ -1,6 +1,7 @@
 package etcdstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,7 +83,8 @@ func (s *replica[M]) heard(err error) {
 		c.failing = time.Now()
 	}
 	if c.told = c.told && wrong == wasWrong; !c.told && (wrong || time.Since(c.failing) > noQuorumAfter) {
-		s.log.Warn("etcd is unavailable; retrying", "error", explain(err))
+		why, _ := s.access.diagnose(err)
+		s.log.Warn("etcd is unavailable; retrying", "error", why)
 		c.told = true
 	}
 	if c.why == nil || !timedOut(err) { // which says the least
@@ -128,9 +130,10 @@ func (s *replica[M]) refusal() error {
 
 // noQuorum is the error of a request for which there was no answer.
 func (s *replica[M]) noQuorum(why error) error {
+	reason, todo := s.access.diagnose(why)
 	e := &cluster.StoreError{Err: cluster.ErrNoQuorum, Reason: "etcd at " +
-		strings.Join(s.access.Endpoints, ", ") + " cannot be used: " + explain(why),
-		Todo: todoUnavailable}
+		strings.Join(s.access.Endpoints, ", ") + " cannot be used: " + reason,
+		Todo: cmp.Or(todo, todoUnavailable)}
 	var w *wrongError
 	if errors.As(why, &w) {
 		e.Err, e.Reason = cluster.ErrFailed, explain(why)

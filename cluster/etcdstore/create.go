@@ -108,7 +108,7 @@ func Leave(dir string) (kept string, err error) {
 }
 
 func (a *Access) unusable(err error) error {
-	why := explain(err)
+	why, _ := a.diagnose(err)
 	if errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied) {
 		why += "; the etcd user needs the readwrite permission for the prefix " + a.Prefix
 	}

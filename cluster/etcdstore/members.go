@@ -219,7 +219,7 @@ func (s *Store) Status() cluster.Status {
 	if st.HasQuorum {
 		st.Leader = s.leader.id
 	} else {
-		st.Etcd.Error = explain(s.contact.why)
+		st.Etcd.Error, st.Etcd.Todo = s.access.diagnose(s.contact.why)
 	}
 	var w *wrongError
 	if errors.As(s.contact.why, &w) {

@@ -229,13 +229,22 @@ func (s *Store) save() {
 }
 
 func (s *Store) saveNow() error {
+	s.saving.Lock()
+	defer s.saving.Unlock()
 	s.mu.Lock()
-	if !s.dirty {
-		s.mu.Unlock()
+	dirty := s.dirty
+	s.mu.Unlock()
+	if !dirty {
 		return nil
 	}
+	return s.writeCopy(s.saved)
+}
+
+// writeCopy saves the current state with that access. The caller holds saving.
+func (s *Store) writeCopy(a Access) error {
+	s.mu.Lock()
 	s.dirty = false
-	c := savedCopy{Self: s.cfg.Self.ID, Access: s.access, State: s.state}
+	c := savedCopy{Self: s.cfg.Self.ID, Access: a, State: s.state}
 	c.Access.Epoch, c.Access.Secret = s.secret.epoch, s.secret.raw
 	keys := s.keys.Freeze()
 	s.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"crypto/ed25519"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"quorate/cluster"
@@ -44,6 +45,9 @@ type Config struct {
 type Store struct {
 	view.Keys
 	replica[*cluster.Keyspace]
+
+	saving sync.Mutex // held while the copy is written; it precedes mu
+	saved  Access     // for the copy: differs from access after SetCredentials
 }
 
 var _ cluster.Store = (*Store)(nil)
@@ -75,7 +79,7 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{}
+	s := &Store{saved: c.Access}
 	s.connection = newConnection(c.Access)
 	s.init(cfg, c.Access, sec, fresh)
 	s.state, s.keys = c.State, keys

@@ -180,7 +180,8 @@ func (l *Log[M]) room() error {
 			Reason: fmt.Sprintf("etcd is using %d MiB of its %d MiB quota; connection sync pauses above "+
 				"half of the quota", u.inUse>>20,
 				u.quota>>20),
-			Todo: "to free space, let etcd discard old revisions: start it with --auto-compaction-retention=5m"}
+			Todo: "to free space, let etcd discard old revisions: start it with --auto-compaction-retention=5m. " +
+				"If it has that option, shorten the retention or raise --quota-backend-bytes"}
 	}
 	switch {
 	case l.full != nil && was == nil:

@@ -15,6 +15,7 @@ const (
 	FewMembers       Code = "cluster.few-members"
 	Skew             Code = "clock.skewed"
 	StoreClosed      Code = "store.closed"
+	StoreCredentials Code = "store.credentials"
 	StoreInvalid     Code = "store.invalid"
 	Unconfigured     Code = "config.none"
 	Provisional      Code = "config.provisional"
@@ -53,7 +54,7 @@ const (
 type Spec struct {
 	Code   Code
 	Worst  Severity // where it is detected, the evidence decides whether it is that bad
-	Impact Impact   // of a warning; a critical problem always affects clients
+	Impact Impact   // of a warning; a critical problem affects clients, except for certificate.expiry
 	flags  flags
 	Title  string
 	// Explains lists the codes that follow from this one, if they concern the same subject or director.
@@ -91,6 +92,7 @@ func All() []Spec { return slices.Clone(table) }
 var table = []Spec{
 	{"bfd.down", Warning, Redundancy, notifies, "a tracked BFD session is down", nil},
 	{"bgp.down", Warning, Redundancy, notifies | rollsBack, "a BGP session, or its BFD, is down", nil},
+	{"certificate.expiry", Critical, Management, notifies, "a certificate expires soon, or has expired", nil},
 	{"check.disabled", Warning, Clients, notifies, "a health check cannot run", nil},
 	{"check.flapping", Warning, Clients, notifies, "a real server keeps failing and recovering", nil},
 	{"check.overruled", Warning, Redundancy, notifies, "a real server fails only this director's check", nil},
@@ -167,6 +169,8 @@ var table = []Spec{
 	{"script.stops-keepalived", Warning, Redundancy, notifies, "a tracked script stops keepalived, not clusterd", nil},
 	{"service.address", Warning, Clients, notifies, "no director holds a service's address", nil},
 	{"store.closed", Warning, Management, notifies, "a director's store is not open", []Code{"config.behind"}},
+	{StoreCredentials, Warning, Management, notifies, "a director's etcd credentials no longer work",
+		[]Code{"config.behind"}},
 	{"store.disk", Warning, Management, notifies, "the state directory is full or damaged",
 		[]Code{"journal.disk", "config.failed", "store.closed"}},
 	{"store.invalid", Warning, Management, notifies, "the store skipped an invalid entry", nil},

@@ -35,6 +35,8 @@ func LastMigration(st cluster.Store) (m rules.Migration) {
 type Migration struct {
 	rules.Migration
 	Content []byte // of the old store; nil if the other members provide it
+
+	previous *storage.EtcdAccess // that of the old store, if it was read from an etcd
 }
 
 // followMigration waits for the key that ends the store.
@@ -48,7 +50,7 @@ func (mgr *Manager) followMigration(ctx context.Context, st storage.Store, stop 
 			if !pulse.Sleep(ctx, linger) {
 				return
 			}
-			m.Content = state.Content()
+			m.Content, m.previous = state.Content(), storage.EtcdOf(st)
 			mgr.mu.Lock()
 			mgr.migration = &m
 			mgr.mu.Unlock()
@@ -91,6 +93,21 @@ func (mgr *Manager) nextStore(ctx context.Context) error {
 	return err
 }
 
+// usableEtcd returns the access to the new store. A director that was down for long may read a migration whose
+// credentials have been replaced again since. It then keeps those with which it has read the migration.
+func (m *Migration) usableEtcd(ctx context.Context) *storage.EtcdAccess {
+	if m.previous == nil || m.previous.EtcdID != m.Etcd.EtcdID {
+		return m.Etcd
+	}
+	works := func(a storage.EtcdAccess) bool { return a.Prepare(ctx) == nil }
+	kept := m.Etcd.WithCredentials(m.previous)
+	// The second test of m.Etcd tells rejected credentials from an outage that has just ended.
+	if works(*m.Etcd) || !works(*kept) || works(*m.Etcd) {
+		return m.Etcd
+	}
+	return kept
+}
+
 // create replaces the store in dir. A crash leaves either the old or the new store: etcd takes
 // effect once its local copy exists, and raft once that copy is gone.
 func (m *Migration) create(ctx context.Context, dir string, self cluster.Member, roster cluster.Roster) error {
@@ -106,7 +123,7 @@ func (m *Migration) create(ctx context.Context, dir string, self cluster.Member,
 	}
 	switch {
 	case m.Etcd != nil && whole:
-		if err := etcdstore.Create(ctx, dir, self, m.Etcd, roster, keys); err != nil {
+		if err := etcdstore.Create(ctx, dir, self, m.usableEtcd(ctx), roster, keys); err != nil {
 			return err
 		}
 	case m.Etcd != nil:

@@ -27,7 +27,7 @@ const (
 // ErrRemoved ends Hooks.Follow when the store reports this director's removal.
 var ErrRemoved = errors.New("this director was removed from the cluster")
 
-var errReopen = errors.New("this director's address or key has changed")
+var errReopen = errors.New("this director's address, key or etcd credentials have changed")
 
 var errRecover = errors.New("the cluster store is unavailable while clusterctl recover is running")
 

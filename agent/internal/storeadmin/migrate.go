@@ -32,6 +32,8 @@ type Service struct {
 	Peers   *peers.Set
 	Fleet   *fleet.Members
 	Version string // of this program
+
+	borrowed time.Time // the last attempt of borrowCredentials; only the membership loop uses it
 }
 
 // MigrateRequest is the body of POST /api/v1/store.
@@ -83,6 +85,13 @@ func (s *Service) HandleMigrate(r *http.Request, req MigrateRequest) (any, error
 	if err := rules.Understood(st, 2, "migrating to another store"); err != nil {
 		return nil, err
 	}
+	if own, ok := st.(*etcdstore.Store); ok && req.Etcd != nil &&
+		localstore.Sync(ctx, st, identity.KeyCluster, localstore.SyncTimeout) != nil {
+		if st, err = s.regainAccess(ctx, own, *req.Etcd); err != nil {
+			return nil, err
+		}
+		was = storage.EtcdOf(st)
+	}
 	next := rules.Migration{Number: localstore.LastMigration(st).Number + 1, Etcd: req.Etcd}
 	if next.Group, err = identity.NewMemberID(); err != nil {
 		return nil, err
@@ -98,7 +107,7 @@ func (s *Service) HandleMigrate(r *http.Request, req MigrateRequest) (any, error
 		}
 		next.Etcd.Prefix += fmt.Sprintf("%s-%s-%d/", info.Name, info.ID, next.Number)
 		res.Prefix = next.Etcd.Prefix
-		if err := s.checkEtcd(ctx, next.Etcd); err != nil {
+		if err := s.checkEtcd(ctx, next.Etcd, was); err != nil {
 			return nil, err
 		}
 	} else if err := s.checkMajority(ctx); err != nil {
@@ -123,9 +132,12 @@ func (s *Service) HandleMigrate(r *http.Request, req MigrateRequest) (any, error
 	return res, nil
 }
 
+// lockedOutWait is how long a migration waits for a director that cannot use the previous etcd.
+const lockedOutWait = 3 * borrowInterval
+
 // awaitMigration waits until every reachable director uses the store of that migration.
 func (s *Service) awaitMigration(ctx context.Context, number int) (done, behind []string) {
-	for {
+	for began := time.Now(); ; {
 		done, behind = []string{}, []string{}
 		silent := 0
 		for _, rep := range s.Fleet.Reports(ctx) {
@@ -133,7 +145,9 @@ func (s *Service) awaitMigration(ctx context.Context, number int) (done, behind 
 				done = append(done, rep.Member.Name)
 				continue
 			}
-			if behind = append(behind, rep.Member.Name); rep.Status == nil {
+			lockedOut := rep.Status != nil && rep.Status.Store.Etcd != nil && !rep.Status.Store.HasQuorum &&
+				time.Since(began) > lockedOutWait
+			if behind = append(behind, rep.Member.Name); rep.Status == nil || lockedOut {
 				silent++
 			}
 		}
@@ -160,8 +174,10 @@ func (s *Service) checkMajority(ctx context.Context) error {
 		here, len(all)).WithHint("nothing was changed; to see which directors do not answer, run clusterctl status")
 }
 
-// checkEtcd makes every reachable director test the etcd before anything depends on it.
-func (s *Service) checkEtcd(ctx context.Context, a *storage.EtcdAccess) error {
+// checkEtcd makes every reachable director test the etcd before anything depends on it. If the
+// cluster stays in the etcd of was, directors that cannot use it now are not asked: they have nothing to lose, and
+// cannot authorize the request.
+func (s *Service) checkEtcd(ctx context.Context, a, was *storage.EtcdAccess) error {
 	if err := a.Prepare(ctx); err != nil {
 		return api.Errorf(api.CodeUsage, "%v", err).WithHint("nothing was changed")
 	}
@@ -169,9 +185,13 @@ func (s *Service) checkEtcd(ctx context.Context, a *storage.EtcdAccess) error {
 		if rep.Status == nil || rep.Member.ID == s.Self.ID().ID {
 			continue
 		}
-		if err := s.Fleet.Client(rep.Member).Call(ctx, http.MethodPost, "/api/v1/store",
-			MigrateRequest{Etcd: a, Try: true},
-			&MigrateResult{}); err != nil {
+		sameEtcd := was != nil && was.EtcdID == a.EtcdID
+		if sameEtcd && !rep.Status.Store.HasQuorum {
+			continue
+		}
+		err := s.Fleet.Client(rep.Member).Call(ctx, http.MethodPost, "/api/v1/store",
+			MigrateRequest{Etcd: a, Try: true}, &MigrateResult{})
+		if err != nil && !(sameEtcd && api.AsError(err).Code == api.CodeNoQuorum) {
 			return api.Errorf(api.CodeUsage, "%s: %v", rep.Member.Name,
 				err).WithHint("nothing was changed; allow that director to connect to etcd")
 		}
@@ -232,28 +252,43 @@ func (s *Service) withoutEtcd(ctx context.Context, st storage.Store) (any, error
 }
 
 // FollowMissedMigration switches to a store that the cluster migrated to while this director was
-// down. As with a removal, one member's report is not enough.
+// down. As with a removal, one member's report is not enough, but its credentials may let this
+// director read the migration from its own store.
 func (s *Service) FollowMissedMigration(ctx context.Context, st storage.Store, reports []health.Report) {
 	var ahead []uint64
 	var ask cluster.Member
 	here := localstore.LastMigration(st).Number
+	newest := here
 	for _, r := range reports {
 		if r.Status != nil && r.Member.ID != s.Self.ID().ID && r.Status.Migrations > here {
-			ahead, ask = append(ahead, r.Member.ID), r.Member
+			if ahead = append(ahead, r.Member.ID); r.Status.Migrations > newest {
+				ask, newest = r.Member, r.Status.Migrations
+			}
 		}
 	}
 	if !cluster.ProvesRemoval(st.Status().Members, s.Self.ID().ID, ahead) {
+		if len(ahead) > 0 {
+			s.borrowCredentials(ctx, st, ask)
+		}
 		return
 	}
-	var reply StoreAnswer
-	if err := s.Fleet.Client(ask).Call(ctx, http.MethodGet, "/api/v1/store", nil, &reply); err != nil ||
-		reply.Number <= here {
+	reply, err := s.fetchStore(ctx, ask)
+	if err != nil || reply.Number <= here {
 		s.Self.Log.Warn("the cluster has migrated to another store, but this director cannot fetch the new "+
 			"settings from the other directors",
 			"asked", ask.Name, "error", err)
 		return
 	}
 	s.Store.Migrate(localstore.Migration{Migration: reply.Migration})
+}
+
+// fetchStore asks a member which store it uses.
+func (s *Service) fetchStore(ctx context.Context, from cluster.Member) (reply StoreAnswer, err error) {
+	err = s.Fleet.Client(from).Call(ctx, http.MethodGet, "/api/v1/store", nil, &reply)
+	if err == nil && reply.Etcd != nil {
+		err = reply.Etcd.Check()
+	}
+	return reply, err
 }
 
 // HandleStore tells a member which store the cluster uses, including the credentials.

@@ -57,6 +57,7 @@ type Cluster struct {
 	program string
 	built   bool // by scripts/etcd
 	members []*member
+	ca      authority
 	root    string // the password of who may do everything; empty: all may
 }
 
@@ -85,7 +86,8 @@ func Start(t testing.TB, cfg Config) *Cluster {
 	scheme, tls := "http", ""
 	if cfg.Auth {
 		scheme = "https"
-		c.certificates(dir, cfg.Host)
+		c.ca = authority{dir: dir, host: cfg.Host}
+		c.NewCA()
 		tls = fmt.Sprintf("client-transport-security:\n  cert-file: %[1]s/server.pem\n  key-file: %[1]s/server.key\n"+
 			"  trusted-ca-file: %[1]s/ca.pem\n  client-cert-auth: true\n", dir)
 	}

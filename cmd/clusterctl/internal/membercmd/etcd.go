@@ -86,7 +86,9 @@ VIPs and health checks are not affected. Every reachable director first tests
 its access to etcd. Directors that are down switch when they return.
 
 To switch to another etcd, or to change the password, certificate or address of
-the current one, use --to etcd with the new settings.
+the current one, use --to etcd with the new settings. For the current etcd this
+needs no quorum, so it also works after the old credentials have expired. In
+that case, run the command on a director, not through a context.
 
 If etcd is permanently lost, use --to raft --etcd-lost on one director after
 another, until a majority has switched. The others follow automatically.`,
@@ -122,6 +124,9 @@ another, until a majority has switched. The others follow automatically.`,
 				} else if behind != "" {
 					console.Say(w, "not migrated yet: %s (will follow automatically once reachable)\n",
 						behind)
+					if a != nil && res.Was != "" {
+						console.Say(w, "if one of them is running but cannot use etcd, run the same command there\n")
+					}
 				}
 				if res.Was != "" {
 					console.Say(w, "after all directors have migrated, delete the old store: etcdctl del "+
