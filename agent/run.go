@@ -75,6 +75,7 @@ func Run(ctx context.Context, cfg Config) error {
 	wg.Go(func() { s.notifier.Messenger.Run(ctx) })
 	wg.Go(s.notifier.Reload)
 	wg.Go(func() { s.monitor.WatchDisk(ctx) })
+	wg.Go(func() { s.certs.Run(ctx) })
 	wg.Go(func() { s.connsync.Watch(ctx) })
 	s.monitor.ReportRepairs(damage)
 	if upgrade != nil {
@@ -199,6 +200,7 @@ func (s *Server) keepStoreOpen(ctx context.Context) {
 			s.leases.Run,
 			s.leader.RaiseSchema,
 			s.leader.Survey,
+			func(context.Context, cluster.Store) { s.certs.Refresh() }, // the store may have new credentials
 			func(ctx context.Context, st cluster.Store) {
 				s.configs.Pushes.KeepTrials(ctx, st, s.follower.SetTrialEnd)
 			},

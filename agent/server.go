@@ -14,6 +14,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/internal/advertkeys"
 	"quorate/agent/internal/auth"
+	"quorate/agent/internal/certwatch"
 	"quorate/agent/internal/configs"
 	"quorate/agent/internal/connsync"
 	"quorate/agent/internal/follower"
@@ -113,6 +114,7 @@ type Server struct {
 	keys    advertkeys.Keeper
 	leader  *leader.Duties
 	monitor *monitor.Monitor
+	certs   *certwatch.Watcher
 	leases  *leases.Keeper
 	events  *events.Feed
 	metrics metrics.Exporter
@@ -178,6 +180,7 @@ func newServer(cfg Config) (*Server, error) {
 			Publish: func(b []byte) error { return s.peers.Publish(notifier.Topic, b) },
 			Finding: func(c node.Condition) { self.SetCondition(c, "notification delivery") },
 			Store:   func() cluster.Store { return store.Current() }})}
+	s.certs = certwatch.New(self, store, s.notifier.Recipients)
 	s.follower = follower.New(self, store, s.workers, cfg.Procs, s.notifier.Reload)
 	s.overrides.Generation, s.overrides.Reconfigured = s.follower.Status, s.notifier.Reload
 	s.configs = &configs.Service{Self: self, Store: store, Auth: s.auth, Workers: s.workers, Peers: s.peers,

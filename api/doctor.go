@@ -79,7 +79,7 @@ func AddConditions(r *doctor.Report, list []node.Condition) {
 			f.Found = c.Subject + ": " + f.Found
 		}
 		switch {
-		case c.Critical:
+		case c.Critical, c.Expired:
 			f.Harm = doctor.Critical
 		case c.Remark:
 			f.Harm = doctor.Remark

@@ -69,6 +69,7 @@ const (
 	EventAuditChange           = event.EventAuditChange
 	EventBFDDown               = event.EventBFDDown
 	EventBFDUp                 = event.EventBFDUp
+	EventCertificateExpiry     = event.EventCertificateExpiry
 	EventCheckDisabled         = event.EventCheckDisabled
 	EventCheckDown             = event.EventCheckDown
 	EventCheckFailed           = event.EventCheckFailed

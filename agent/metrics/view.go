@@ -95,7 +95,7 @@ func (s *samples) node() {
 	for _, c := range n.Conditions {
 		severity := "warning"
 		switch {
-		case c.Critical:
+		case c.Critical, c.Expired:
 			severity = "critical"
 		case c.Remark:
 			severity = "remark"

@@ -90,7 +90,7 @@ func (s *Status) mergeConditions(reports []Report) {
 		}
 		v := Degraded
 		switch {
-		case f.Critical:
+		case f.Critical, f.Expired:
 			v = Critical
 		case f.Remark:
 			v = Healthy
@@ -182,6 +182,9 @@ func (f finding) words() (subject, text, todo string) {
 	}
 	if f.Kind == node.EventVRRPUnheard {
 		text += " (since " + f.Since.UTC().Format("15:04:05 UTC") + ")"
+	}
+	if f.Kind == node.EventCertificateExpiry { // its remedy says where it applies
+		return subject, text, todo
 	}
 	if !slices.Contains(elsewhere, f.Kind) && todo != "" {
 		todo = "on " + on + ": " + todo

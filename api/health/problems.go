@@ -103,6 +103,9 @@ func (s *Status) rankProblems() {
 		p := &all[k]
 		p.Impact = map[Verdict]Impact{Healthy: problem.NoImpact, Degraded: problem.Lookup(p.Code).Impact,
 			Critical: problem.Clients}[p.Verdict]
+		if p.Kind == node.EventCertificateExpiry { // critical as a missed deadline; an outage is a problem of its own
+			p.Impact = problem.Lookup(p.Code).Impact
+		}
 		byCode[p.Code] = append(byCode[p.Code], k)
 	}
 	consequences := map[int][]Problem{}

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/youmark/pkcs8"
@@ -94,6 +95,34 @@ func clientCertificate(f *config.TLSFiles) (*tls.Certificate, error) {
 		lastCertificate.Store(last)
 	}
 	return last.cert, last.err
+}
+
+// presentation records that a server has requested the client certificate.
+type presentation struct {
+	file string
+	cert *tls.Certificate
+	at   time.Time
+}
+
+var lastPresented atomic.Pointer[presentation]
+
+// presentCertificate is clientCertificate for a server that has requested it.
+func presentCertificate(f *config.TLSFiles) (*tls.Certificate, error) {
+	cert, err := clientCertificate(f)
+	if err == nil && len(cert.Certificate) > 0 {
+		lastPresented.Store(&presentation{f.Certificate.V, cert, time.Now()})
+	}
+	return cert, err
+}
+
+// PresentedCertificate returns the certificate from f that a check of this process has last sent to a server, or
+// nil if no server has requested it for an hour. f may be nil.
+func PresentedCertificate(f *config.TLSFiles) *tls.Certificate {
+	last := lastPresented.Load()
+	if f == nil || last == nil || last.file != f.Certificate.V || time.Since(last.at) > time.Hour {
+		return nil
+	}
+	return last.cert
 }
 
 func readPEM(keyword string, path config.Value[string]) ([]byte, error) {

@@ -63,7 +63,7 @@ func serverName(c *config.Check, u *config.URL) string {
 func lenientTLS(c *config.Check, u *config.URL) handshaker {
 	return func(conn net.Conn) (io.ReadWriteCloser, error) {
 		return lenienttls.Client(conn, lenienttls.Config{ServerName: serverName(c, u),
-			Certificate: func() (*tls.Certificate, error) { return clientCertificate(c.HTTP.TLS) }})
+			Certificate: func() (*tls.Certificate, error) { return presentCertificate(c.HTTP.TLS) }})
 	}
 }
 
@@ -74,7 +74,7 @@ func standardTLS(c *config.Check, u *config.URL, groups []tls.CurveID) handshake
 		Renegotiation: tls.RenegotiateOnceAsClient,
 		// OpenSSL sends its certificate even if the server does not list the issuer.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return clientCertificate(c.HTTP.TLS)
+			return presentCertificate(c.HTTP.TLS)
 		}}
 	for _, s := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
 		config.CipherSuites = append(config.CipherSuites, s.ID)

@@ -34,7 +34,7 @@ type Self struct {
 	probing sync.Mutex // write probes share a file name
 
 	mu         sync.Mutex
-	conditions []node.Condition // at most one of each kind
+	conditions []node.Condition // at most one of each kind and subject
 }
 
 // New returns the director with this identity. A nil log discards, and a nil now is time.Now.
@@ -120,7 +120,7 @@ func (s *Self) Audit(e node.Entry) {
 	s.Log.Info("audit: "+e.To, "by", e.Instance, "from", e.Trigger, "result", e.Detail)
 }
 
-// SetCondition replaces the condition of c's kind, or clears it if c.Text is empty. A change is
+// SetCondition replaces the condition of c's kind and subject, or clears it if c.Text is empty. A change is
 // written to the journal and the log, where what names the subject.
 func (s *Self) SetCondition(c node.Condition, what string) {
 	c.Since = s.Now()
@@ -130,7 +130,8 @@ func (s *Self) SetCondition(c node.Condition, what string) {
 		c.Text = "" // the disk condition covers it
 	}
 	var was node.Condition
-	if at := slices.IndexFunc(s.conditions, func(o node.Condition) bool { return o.Kind == c.Kind }); at >= 0 {
+	same := func(o node.Condition) bool { return o.Kind == c.Kind && o.Subject == c.Subject }
+	if at := slices.IndexFunc(s.conditions, same); at >= 0 {
 		was = s.conditions[at]
 		s.conditions = slices.Delete(s.conditions, at, at+1)
 	}
@@ -144,7 +145,7 @@ func (s *Self) SetCondition(c node.Condition, what string) {
 	if c.Text == was.Text {
 		return
 	}
-	e := node.Entry{Time: s.Now(), Node: s.Name(), Event: c.Kind, Detail: c.Text, Warn: true}
+	e := node.Entry{Time: s.Now(), Node: s.Name(), Event: c.Kind, Instance: c.Subject, Detail: c.Text, Warn: true}
 	if c.Text == "" {
 		e.To, e.Warn, e.Detail = "over", false, "resolved: "+was.Text
 		s.Log.Info(what+" is healthy again", "was", was.Text)

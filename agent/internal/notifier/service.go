@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"quorate/agent/internal/auth"
 	"quorate/agent/internal/httpreq"
@@ -25,8 +26,12 @@ type Service struct {
 	Messenger *messenger.Messenger
 	Renderer  *push.Renderer
 
-	mu sync.Mutex // serialises Reload
+	mu         sync.Mutex // serialises Reload
+	recipients atomic.Pointer[config.Config]
 }
+
+// Recipients returns the settings for mail and webhooks of the last Reload, or nil.
+func (s *Service) Recipients() *config.Config { return s.recipients.Load() }
 
 // Reload gives the Messenger the recipients of the active generation. A configuration that names
 // none is not parsed.
@@ -49,6 +54,9 @@ func (s *Service) Reload() {
 		}
 	}
 	s.Messenger.Configure(c)
+	kept := &config.Config{Global: c.Global} // not the services, which may be many
+	kept.Cluster.Webhooks = c.Cluster.Webhooks
+	s.recipients.Store(kept)
 }
 
 // HandleTest sends a test message to all recipients.

@@ -23,6 +23,9 @@ type Condition struct {
 	Critical bool      `json:"critical,omitempty"` // clients may reach no host, or the wrong one
 	Remark   bool      `json:"remark,omitempty"`   // no client and no failover is affected
 	Peer     string    `json:"peer,omitempty"`     // the address of the other host involved
+	// Expired makes certificate.expiry critical. Critical cannot, because earlier releases roll back a push during
+	// which a critical condition of an unknown kind appears.
+	Expired bool `json:"expired,omitempty"`
 	// MAC is that host's MAC address, or for vrrp.stray this director's own.
 	MAC     string        `json:"mac,omitempty"`
 	Addr    netip.Addr    `json:"addr,omitzero"`  // the address that vrrp.claimed is about

@@ -10,6 +10,7 @@ func Kinds() []EventKind {
 		"bfd.up",
 		"bgp.down",
 		"bgp.up",
+		"certificate.expiry",
 		"check.disabled",
 		"check.down",
 		"check.failed",

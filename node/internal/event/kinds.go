@@ -152,6 +152,8 @@ const (
 	EventRouteWithheld EventKind = "route.withheld"
 	// A BGP session is established.
 	EventBGPUp EventKind = "bgp.up"
+	// A certificate that the director depends on expires soon, or has expired.
+	EventCertificateExpiry EventKind = "certificate.expiry"
 	// A BGP session was lost, cannot be established, or ends because clusterd is stopping.
 	EventBGPDown EventKind = "bgp.down"
 	// This director's probes cannot reach a service on a VIP that another director owns.

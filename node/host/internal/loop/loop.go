@@ -128,6 +128,7 @@ type Loop struct {
 	observed     bool      // see Observed
 	dirty        bool      // the status has changed
 	statusPeriod time.Time // the period of statusEvery at the last housekeeping
+	certificate  clientCertificate
 	statuses     chan func() []supervisor.Message
 
 	alarm      *clock.Alarm // the machine's deadline
@@ -367,7 +368,7 @@ func (l *Loop) housekeep() {
 	period := time.Now().Round(housekeeping).Truncate(statusEvery)
 	if !period.Equal(l.statusPeriod) && !l.dirty {
 		l.sendStatus()
-	} else if l.report.Changed(l.handler.Conditions(clock.Instant())) {
+	} else if l.report.Changed(l.conditions()) {
 		l.dirty = true
 	}
 	l.statusPeriod = period

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"slices"
+	"time"
 
 	"quorate/node"
 	"quorate/node/host/clock"
@@ -13,10 +14,15 @@ import (
 // StatusChanged makes the loop send a status soon.
 func (l *Loop) StatusChanged() { l.dirty = true }
 
+// conditions returns those whose start and end the Reporter tracks.
+func (l *Loop) conditions() []node.Condition {
+	return slices.Concat(l.handler.Conditions(clock.Instant()), l.certificate.conditions(l.current, time.Now()))
+}
+
 // snapshot captures the status, and leaves the expensive encoding to the returned function.
 func (l *Loop) snapshot() func() []supervisor.Message {
 	st := l.handler.Status()
-	conditions := slices.Concat(l.handler.Conditions(clock.Instant()), l.report.Conditions())
+	conditions := slices.Concat(l.conditions(), l.report.Conditions())
 	for i := range conditions {
 		conditions[i].Since = clock.Wall(conditions[i].SinceAt)
 		if at := conditions[i].LastAt; at != 0 {
@@ -65,7 +71,7 @@ func StampServers(list []node.RealServerStatus) {
 }
 
 func (l *Loop) sendStatus() {
-	l.report.Track(l.handler.Conditions(clock.Instant()))
+	l.report.Track(l.conditions())
 	if !l.observed {
 		return
 	}
