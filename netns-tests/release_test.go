@@ -28,10 +28,11 @@ const (
 	olderRules    = "47dc9c4"  // the last one with version 3 of the rules (agent/rules/version.go)
 	secondRelease = "c5548a8c" // it gives VIPs a lifetime, and has no bgp block
 	thirdRelease  = "25d85773"
+	fourthRelease = "fa8ea598" // the first with variables and built-in checks
 )
 
 // rollingFrom are those that can be upgraded while they serve.
-var rollingFrom = []string{olderRules, secondRelease, thirdRelease}
+var rollingFrom = []string{olderRules, secondRelease, thirdRelease, fourthRelease}
 
 // noReleaseEnv says why the programs of a release could not be built.
 const noReleaseEnv = "QUORATE_TEST_NO_RELEASE"
@@ -99,7 +100,9 @@ func TestUpgradeFromRelease(t *testing.T) {
 		t.Run(release, func(t *testing.T) { upgradeFrom(t, release) })
 	}
 	t.Run("join", secondReleaseJoins)
-	t.Run("leases", upgradeWithLeases)
+	for _, release := range []string{thirdRelease, fourthRelease} {
+		t.Run("leases-"+release, func(t *testing.T) { upgradeWithLeases(t, release) })
+	}
 	t.Run("alert", upgradeWithOpenAlert)
 }
 
@@ -174,13 +177,13 @@ vrrp_instance VI_1 {
 	}
 }
 
-// A leased VIP stays with its owner, although the release's vrrp worker leaves no record of its lease.
-func upgradeWithLeases(t *testing.T) {
+// A leased VIP stays with its owner, even if the release's vrrp worker leaves no record of its lease, as in 25d85773.
+func upgradeWithLeases(t *testing.T, release string) {
 	t.Parallel()
 	needReleases(t)
 	needLab(t)
 	occupy(t, inNamespaces, estimate(t))
-	s := formSite(t, parseCombination("trio-plain-dual-raft-leases-nopreempt-notify"), thirdRelease)
+	s := formSite(t, parseCombination("trio-plain-dual-raft-leases-nopreempt-notify"), release)
 	s.startJudge()
 	for _, d := range []string{s.owner(), s.backup(rand.New(rand.NewPCG(1, 1)))} {
 		s.install(d, os.Getenv(binEnv))
@@ -198,6 +201,9 @@ func upgradeFrom(t *testing.T, release string) {
 	}
 	w.formWith(lab.FormOptions{DefaultPolicy: true}, directors...)
 	conf := w.example("lvs-dr.conf")
+	if release == fourthRelease {
+		conf = w.withBuiltInCheck(conf)
+	}
 	w.ctl("d1", "push", conf)
 	w.owned(15*time.Second, "d1", vip, directors...)
 	w.runs(1, directors...)
@@ -230,7 +236,18 @@ func upgradeFrom(t *testing.T, release string) {
 		generation++
 		w.runs(generation, directors...)
 	}
+	variable := ""
+	swapVariable := func(clusterctl, host string) {
+		t.Helper()
+		if r := w.tryCtlOf(clusterctl, host, "var", "set", "path", variable+host, "--if", variable); r.code != 0 {
+			t.Fatalf("%s var set on %s: %v", clusterctl, host, r)
+		}
+		variable += host
+	}
 	for _, h := range []string{"d3", "d2", "d1"} {
+		if release == fourthRelease {
+			swapVariable(oldCtl, h)
+		}
 		w.install(h, os.Getenv(binEnv))
 		w.check(w.director(h).Upgrade(w.ctx))
 		w.ready("d1", directors...)
@@ -243,7 +260,11 @@ func upgradeFrom(t *testing.T, release string) {
 			push(oldCtl, "d1")
 			push(w.director(h).Clusterctl, h)
 		}
-		if h != "d1" && release != thirdRelease {
+		if release == fourthRelease {
+			swapVariable(w.director(h).Clusterctl, h)
+			swapVariable(oldCtl, "d1")
+		}
+		if h != "d1" && (release == olderRules || release == secondRelease) {
 			routed := w.write("bgp.conf", text+"cluster {\n bgp {\n kernel_table 100\n announce VI_1\n }\n}\n")
 			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, routed), 7, "support the bgp block", "d1")
 		}
@@ -276,6 +297,24 @@ func upgradeFrom(t *testing.T, release string) {
 		t.Fatalf("drain with the old clusterctl: %v", r)
 	}
 	w.owned(10*time.Second, "d2", vip, directors...)
+}
+
+// withBuiltInCheck returns a copy of a file in which the VIP depends on a TCP_CHECK that passes. An upgrade
+// that forgot the check's result would put the owner into FAULT for three seconds.
+func (w *world) withBuiltInCheck(conf string) string {
+	w.hook("client")
+	const tracked = "    track_script {\n        reachable\n    }\n    virtual_ipaddress {"
+	return w.write("checked.conf", `vrrp_script reachable {
+    TCP_CHECK {
+        connect_ip `+addresses["client"]+`
+        connect_port 8080
+    }
+    init_fail
+    interval 1
+    rise 4
+    fall 4
+}
+`+strings.Replace(string(readFile(w, conf)), "    virtual_ipaddress {", tracked, 1))
 }
 
 // watchVIP pings the VIP from the client and polls the directors' addresses. verify stops that, and
