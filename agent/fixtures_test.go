@@ -191,7 +191,8 @@ func TestStateFixtures(t *testing.T) {
 	for _, tc := range []struct {
 		commit            string
 		tokens, rs, users bool // releases with users also have drain
-		// schema is the least version: 6 if generation 3 has more than 16 MiB, 7 if it has "flows off" in a service.
+		// schema is the least version: 6 if generation 3 has more than 16 MiB, 7 if it has "flows off" in a service,
+		// 8 if it has keep_if_silent.
 		schema    int
 		variables bool
 		checks    bool // generation 3 has built-in checks, "primary" and an anycast route
@@ -209,6 +210,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "b31e7201", tokens: true, rs: true, users: true, schema: 7, variables: true},
 		{commit: "59830fb1", tokens: true, rs: true, users: true, schema: 7, variables: true, checks: true},
 		{commit: "fa8ea598", tokens: true, rs: true, users: true, schema: 7, variables: true, checks: true},
+		{commit: "7297d747", tokens: true, rs: true, users: true, schema: 8, variables: true, checks: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
@@ -257,7 +259,8 @@ func TestStateFixtures(t *testing.T) {
 					t.Fatal(err)
 				}
 				c, found := config.Parse(g.Main, config.Files(g.Files), config.Options{ConfigID: "d1"})
-				if found.HasErrors() || len(c.Primaries()) != 1 || len(c.Cluster.RouteTracks()) != 1 {
+				if found.HasErrors() || len(c.Primaries()) != 1 || len(c.Cluster.RouteTracks()) != 1 ||
+					c.Primaries()[0].KeepIfSilent.V != (tc.schema >= 8) {
 					t.Errorf("generation 3 has lost its checks: %v", found)
 				}
 			}
