@@ -272,6 +272,10 @@ func upgradeFrom(t *testing.T, release string) {
 			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, w.example("nginx.conf")), 7,
 				"HTTP_GET in a vrrp_script", "d1")
 		}
+		if h != "d1" && release == fourthRelease {
+			silent := w.write("silent.conf", text+"vrrp_script agent {\n HTTP_GET {\n url {\n path /\n }\n }\n keep_if_silent\n}\n")
+			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, silent), 7, "keep_if_silent", "d1")
+		}
 		w.clientWorks(oldCtl, h, generation, text)
 		w.clientWorks(w.director(h).Clusterctl, "d1", generation, text)
 	}
