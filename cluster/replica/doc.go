@@ -36,7 +36,8 @@
 // raft trusts members, this package does not: inbound.go has what each type of message is checked
 // for. One that is refused never reaches raft; Status.Refused names the sender and the reason while
 // it lasts. A log entry that cannot be applied is skipped by all members alike. The state machine
-// says what the entries may hold.
+// says what the entries may hold. reelection.go brings back a member whose term is later than the
+// leader's.
 //
 // # Disks that go back
 //

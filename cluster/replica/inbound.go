@@ -26,7 +26,7 @@ import (
 //	MsgReadIndexResp         the leader of this term       one id
 //	MsgVote, MsgPreVote      anybody                       no hurry while a leader lives that has not asked for it
 //	MsgVoteResp, …           anybody                       the term is one that was asked for
-//	MsgAppResp               a member, to the leader       confirms nothing that the log does not have
+//	MsgAppResp               a member, to the leader       confirms nothing that the log does not have; a later term ends no term by itself
 //	MsgHeartbeatResp         a member, to the leader       confirms no read that was not asked for
 //	MsgProp                  a member, to the leader       one entry, which every member will apply, and which is the sender's to write (StateMachine.Check)
 //	MsgReadIndex             a member, to the leader       one id, few at a time
@@ -35,6 +35,9 @@ import (
 // What cannot be checked is whether a leader was elected, and whether a member has on disk what it
 // confirms: raft has no proof of either. So the lead of one that lives is protected (see
 // leaderLives), and whoever was elected is believed as far as its messages fit what is known.
+//
+// A check may also refuse an honest member after a fault. No such refusal may outlast the fault by
+// more than a few election timeouts: every member must be current within ten (TestCatchUp).
 var inbound = map[raftpb.MessageType]func(*Replica, *raftpb.Message, *raft.BasicStatus) *refusal{
 	raftpb.MsgApp:           (*Replica).checkAppend,
 	raftpb.MsgHeartbeat:     (*Replica).checkHeartbeat,
@@ -60,6 +63,9 @@ const (
 	// honest one is not that far away; and a liar needs longer than anybody lives to use up all
 	// terms.
 	maxTermJump = 1 << 16
+	// plausibleTerm is believed whatever this member's term is, so that a member that missed more than
+	// maxTermJump elections needs no witness. Honest members do not reach it in a century of elections.
+	plausibleTerm = 1 << 32
 	// maxNumber bounds terms and indexes, so that nothing that is added to them overflows.
 	maxNumber = 1 << 62
 	// maxReads is how many reads of one member may wait for an answer; it asks one at a time, and
@@ -88,10 +94,6 @@ func (r *Replica) receive(m *raftpb.Message) {
 		s.heard = r.ticks
 	}
 	r.take(m)
-	if r.reelect {
-		r.reelect = false
-		r.elect()
-	}
 }
 
 // tooEarly keeps proposals until this leader has applied what their sender may have seen: the state
@@ -131,14 +133,6 @@ func (r *Replica) receiveEarly() bool {
 		r.receive(m)
 	}
 	return true
-}
-
-// elect calls an election at once, in which those who have followed this member vote for it.
-func (r *Replica) elect() {
-	if err := r.rn.Step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), To: &r.cfg.Self.ID,
-		Term: new(r.rn.BasicStatus().HardState.GetTerm())}); err != nil {
-		r.report(LevelWarn, "cannot start an election", "error", err)
-	}
 }
 
 func (r *Replica) take(m *raftpb.Message) {
@@ -202,8 +196,10 @@ func (r *Replica) check(m *raftpb.Message) *refusal {
 		return lie("the sender's %v message is malformed: a value is out of range (term %d, index "+
 			"%d, commit %d)", typ, term,
 			m.GetIndex(), m.GetCommit())
-	case term > own+maxTermJump && r.roster.Cluster != 0 && !r.confirmedTerm(from, term):
+	case term > max(own+maxTermJump, plausibleTerm) && r.roster.Cluster != 0 && !r.confirmedTerm(from, term):
 		return lie("the sender's election term %d is implausibly far ahead of this member's term %d", term, own)
+	case term > own && typ != raftpb.MsgPreVote && r.suspects(from) && st.RaftState != raft.StateLeader:
+		return untimely("that member forced the raft leader to step down, and then interfered with the election")
 	}
 	return check(r, m, &st)
 }
@@ -253,6 +249,7 @@ func (r *Replica) checkClaim(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 		return untimely("the sender claims to be leader in term %d, but member %d is leader in term %d",
 			term, st.Lead, own)
 	case !slices.Contains(r.conf.GetVoters(), r.cfg.Self.ID): // a joiner has to believe somebody
+	case r.reelection.replaced: // the election took place without this member
 	case term == own && (vote == from || vote == r.cfg.Self.ID && st.RaftState == raft.StateFollower): // which has lost its own election
 	case r.ticks-r.heardAt < uint64(claimTimeouts*r.cfg.ElectionTicks):
 		return untimely("the sender claims to be leader in term %d, but it never ran for election", term)
@@ -341,7 +338,7 @@ func (r *Replica) checkFromLeader(m *raftpb.Message, st *raft.BasicStatus) *refu
 // thesis 4.2.3). A candidate may say so, but only the leader knows whether it is true.
 func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	from, binding := m.GetFrom(), m.GetType() == raftpb.MsgVote
-	switch s := r.sender(from); {
+	switch {
 	case len(m.GetContext()) > 0 && (!binding || string(m.GetContext()) != transferred):
 		return lie("the sender's %v message is malformed: invalid context %q", m.GetType(), m.GetContext())
 	case m.GetLogTerm() > m.GetTerm():
@@ -356,44 +353,39 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 		st.RaftState != raft.StateLeader && from != r.led.from && r.led.from != raft.None &&
 			r.ticks-r.ledAt < uint64(r.cfg.ElectionTicks):
 		return untimely("the sender started a raft election while the cluster still had a working leader")
-	case s != nil && s.suspect > r.ticks:
-		return untimely("that member forced the raft leader to step down, and then tried to become the " +
-			"leader itself")
 	}
 	return nil
 }
 
 // checkVote: who grants a vote repeats the term that was asked for, and who refuses one may be
-// ahead. But who has a leader has asked nothing.
+// ahead. A member that is no candidate has asked nothing.
 func (r *Replica) checkVote(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	own := st.HardState.GetTerm()
 	asked := own
 	if m.GetType() == raftpb.MsgPreVoteResp && !m.GetReject() {
 		asked++
 	}
-	if m.GetTerm() > asked && (!m.GetReject() || r.leaderLives(st)) {
+	candidate := st.RaftState == raft.StatePreCandidate || st.RaftState == raft.StateCandidate
+	if m.GetTerm() > asked && (!m.GetReject() || !candidate) {
 		return untimely("received an unexpected vote reply (%v) for election term %d; the current term is %d",
 			m.GetType(), m.GetTerm(), own)
 	}
 	return nil
 }
 
-// checkAppended is for confirmations and their refusals. One of a later term is how a member that
-// can follow nobody any more ends the present term (raft.go, Step). The leader grants that now and
-// then, and has itself elected again at once.
+// checkAppended is for confirmations and their refusals. One of a later term would make raft step
+// down, so it is only recorded: see reelection.go.
 func (r *Replica) checkAppended(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	last := r.lastIndex()
 	switch {
-	case m.GetTerm() > st.HardState.GetTerm() && r.leaderLives(st):
+	case m.GetTerm() > st.HardState.GetTerm():
 		s := r.sender(m.GetFrom())
-		if st.RaftState != raft.StateLeader || s == nil || r.ticks < s.unseat {
-			return untimely("the sender (term %d) is trying to force the current leader (term %d) "+
-				"to step down", m.GetTerm(),
-				st.HardState.GetTerm())
+		if st.RaftState != raft.StateLeader || s == nil {
+			return late
 		}
-		r.reelect = true
-		s.unseat, s.suspect = r.ticks+unseatTimeouts*uint64(r.cfg.ElectionTicks),
-			r.ticks+2*uint64(r.cfg.ElectionTicks)
+		r.noteAhead(s, m.GetTerm())
+		return untimely("the sender (term %d) is trying to force the current leader (term %d) to step down",
+			m.GetTerm(), st.HardState.GetTerm())
 	case m.GetTerm() == st.HardState.GetTerm() && st.RaftState == raft.StateLeader && m.GetIndex() > last:
 		return lie("the sender acknowledged entry %d, but this member's log ends at entry %d", m.GetIndex(), last)
 	case m.GetReject() && m.GetRejectHint() > m.GetIndex():
@@ -402,10 +394,6 @@ func (r *Replica) checkAppended(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	}
 	return nil
 }
-
-// unseatTimeouts is how many election time-outs a member has to wait before it may end the term of
-// a living leader again.
-const unseatTimeouts = 300
 
 func (r *Replica) checkHeartbeatAnswer(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	ctx := m.GetContext()

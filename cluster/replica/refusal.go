@@ -71,10 +71,10 @@ type sender struct {
 	first, last uint64 // ticks
 	logAt       uint64 // tick from which it is logged again
 
-	term    uint64 // the highest that was not believed
-	reads   int    // MsgReadIndex without an answer
-	unseat  uint64 // tick from which it may end a living leader's term
-	suspect uint64 // tick until which it is not elected, since it has done so
+	term   uint64 // the highest that was not believed
+	reads  int    // MsgReadIndex without an answer
+	ahead  uint64 // the later term from which it has answered this leader; 0: none
+	forced uint64 // tick of the last re-election that it caused; 0: none
 }
 
 const (
@@ -124,8 +124,10 @@ func (r *Replica) refuse(m *raftpb.Message, why *refusal) {
 		}
 		return
 	}
-	// Moments apart from each other, as elections are, do not make a refusal that goes on.
-	if s.times == 0 || !r.tells(s) && r.ticks-s.last > uint64(r.cfg.ElectionTicks) {
+	// Moments apart from each other, as elections are, do not make a refusal that goes on, unless
+	// the sender has forced such an election.
+	apart := r.ticks-s.last > uint64(r.cfg.ElectionTicks) && s.forced < s.first
+	if s.times == 0 || apart && !r.tells(s) {
 		s.times, s.first = 0, r.ticks
 	}
 	s.times, s.last = s.times+1, r.ticks

@@ -63,7 +63,7 @@ type Replica struct {
 	ledAt        uint64    // tick of that
 	successor    successor // whom it has named
 	orphaned     orphaned
-	reelect      bool
+	reelection   reelection
 	early        []*raftpb.Message // proposals that wait until they can be judged
 	earlyBytes   int
 	readMark     uint64 // the last question for reads in this term
@@ -382,6 +382,7 @@ func (r *Replica) leaderChanged(to uint64) {
 		r.report(LevelWarn, "cluster has no leader", "term", term)
 		return
 	}
+	r.reelection.replaced = false
 	if to == r.cfg.Self.ID {
 		r.countElection()
 	}

@@ -30,6 +30,8 @@ type lab struct {
 	seed    uint64
 	slow    map[uint64]bool  // whose disk does not answer
 	stops   map[uint64]error // nil: none may stop
+	// stalled has the members whose process is stopped, with the messages that wait for each.
+	stalled map[uint64][]*raftpb.Message
 
 	volatile bool
 
@@ -40,7 +42,8 @@ type lab struct {
 func newLab(t testing.TB, seed uint64) *lab { return newLabOf(t, seed, 3) }
 
 func newLabOf(t testing.TB, seed uint64, n int) *lab {
-	l := &lab{t: t, seed: seed, cut: func(uint64, uint64) bool { return false }, slow: map[uint64]bool{}}
+	l := &lab{t: t, seed: seed, cut: func(uint64, uint64) bool { return false }, slow: map[uint64]bool{},
+		stalled: map[uint64][]*raftpb.Message{}}
 	var members []cluster.Member
 	for i, name := range strings.Split(names, "")[:n] {
 		members = append(members, cluster.Member{ID: uint64(i + 1), Name: name, Address: name})
@@ -168,18 +171,24 @@ func (l *lab) run(d time.Duration) {
 			if m.GetTo() > uint64(len(l.m)) { // somebody was added that does not exist
 				continue
 			}
-			if r := l.m[m.GetTo()-1]; r != nil && !l.cut(m.GetFrom(), m.GetTo()) {
-				r.Step(l.now, Received{Message: m})
-				l.rest(m.GetTo())
+			r := l.m[m.GetTo()-1]
+			if r == nil || l.cut(m.GetFrom(), m.GetTo()) {
+				continue
 			}
+			if waiting, stalled := l.stalled[m.GetTo()]; stalled {
+				l.stalled[m.GetTo()] = append(waiting, m)
+				continue
+			}
+			r.Step(l.now, Received{Message: m})
+			l.rest(m.GetTo())
 		}
 		next, who := until, uint64(0)
 		for i, r := range l.m {
-			if r == nil {
+			if _, stalled := l.stalled[uint64(i+1)]; r == nil || stalled {
 				continue
 			}
 			if at, ok := r.Deadline(); ok && at < next {
-				next, who = at, uint64(i+1)
+				next, who = max(at, l.now), uint64(i+1)
 			}
 		}
 		l.now = next

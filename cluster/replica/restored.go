@@ -39,13 +39,13 @@ func (r *Replica) contradiction(m *raftpb.Message, st *raft.BasicStatus) *refusa
 }
 
 // unseat asks a leader that is not followed to have itself elected anew, with the answer by which
-// raft ends a term (see checkAppended). A cluster may go on for months without an election, and
+// raft ends a term (see reelection.go). A cluster may go on for months without an election, and
 // this member counts for nothing until then. The answer may be lost.
 func (r *Replica) unseat() {
 	if r.ticks < r.unseatAt {
 		return
 	}
-	r.unseatAt = r.ticks + unseatTimeouts*uint64(r.cfg.ElectionTicks)/10
+	r.unseatAt = r.ticks + uint64(r.cfg.ElectionTicks)
 	r.send(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: &r.cfg.Self.ID, To: &r.contradicted.from,
 		Term: new(r.contradicted.term + 1), Reject: new(true)})
 }

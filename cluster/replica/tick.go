@@ -35,7 +35,7 @@ func (r *Replica) idle() uint64 {
 // rests reports that there is nothing to do, and has not been for a while.
 func (r *Replica) rests() bool {
 	return r.ticks-r.workedAt >= uint64(r.cfg.ElectionTicks) && r.leader != raft.None && !r.busy &&
-		r.leaving == 0 && r.stopping == 0 && r.asked.readers == nil &&
+		r.leaving == 0 && r.stopping == 0 && r.reelection.due == 0 && r.asked.readers == nil &&
 		len(r.held)+len(r.open)+len(r.reads)+len(r.early) == 0
 }
 
@@ -69,6 +69,9 @@ func (r *Replica) tick() error {
 func (r *Replica) count() error {
 	r.ticks++
 	r.tickRaft()
+	if err := r.reelect(); err != nil {
+		return err
+	}
 	if r.leaving != 0 && r.ticks >= r.leaving {
 		return ErrRemoved
 	}
