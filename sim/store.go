@@ -310,9 +310,10 @@ func (m *storeMember) Paused() bool { return m.d.proc != nil && m.d.proc.paused 
 
 func (m *storeMember) Peer(id uint64) *kernel.Kernel { return m.d.w.members[id-1].k }
 
-// Idle records a change of leadership.
+// Idle checks that the members are current, and records a change of leadership.
 func (m *storeMember) Idle() {
 	w := m.d.w
+	w.check.StoreWorked()
 	term, leads := m.Replica.Leads()
 	if m.leads && !leads {
 		w.history.SetTerm(m.d.Name, 0)

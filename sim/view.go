@@ -39,6 +39,7 @@ func (v daemonView) Running() bool                        { return v.d.proc != n
 func (v daemonView) Active() bool                         { return v.d.works() }
 func (v daemonView) ResumedAt() time.Duration             { return v.d.proc.woke }
 func (v daemonView) DiskHas(index, term uint64) bool      { return v.d.disk.Has(index, term) }
+func (v daemonView) DiskSound() bool                      { return v.d.disk.Sound() }
 func (v daemonView) DiskEntry(index uint64) *raftpb.Entry { return v.d.disk.Entry(index) }
 
 func (v daemonView) Status() []node.InstanceStatus {

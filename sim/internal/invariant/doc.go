@@ -2,7 +2,7 @@
 // summarizes them:
 //
 //	S1, S2, L1   one owner per VIP    owners.go, liveness.go
-//	S3           the store            store.go
+//	S3           the store            store.go, and catchup.go for L1
 //	S4           valid adverts        adverts.go
 //	S5           the IPVS table       services.go, shared.go
 //	S6           sync groups          order.go
@@ -50,7 +50,9 @@
 //   - L1: Each VIP configured on a reachable director has exactly one owner, and the clients' ARP and ND
 //     entries point to that owner. No director holds a VIP that is not in its configuration. If a majority
 //     of the members can reach each other, they have a leader, have applied the same log and run the active
-//     generation.
+//     generation. From 10 s after the last fault, each of them has that leader and has applied every entry
+//     that is half a second old. This is checked throughout the run. Packet loss, a delay above 50 ms, a
+//     full or slow disk and a member that reaches only some of the others count as faults.
 //   - L2: In one second, no host sends more than 1000 adverts per VRID or 5000 store messages. Simulated
 //     time never gets stuck in an endless loop. A violation of L2 ends the run.
 //   - L3: The router has a route to a VIP as long as at least one director can announce the VIP. To do so,

@@ -32,6 +32,7 @@ type storeState struct {
 	model   *cluster.Machine
 	acked   []acked
 	leased  []*Lease
+	catchUp catchUp
 }
 
 // logEntry is an entry as the first member applied it, with the resulting state.
@@ -243,6 +244,22 @@ func (j *Checker) outlived(lastElection time.Duration) string {
 	return ""
 }
 
+// running returns the members whose store runs and is not paused.
+func (s *storeState) running() []*Host {
+	return slices.DeleteFunc(slices.Clone(s.members), func(h *Host) bool { return h.Store() == nil || h.Store().Paused() })
+}
+
+// majority returns a majority of the members that one of up reaches without loss, or nil.
+func (s *storeState) majority(up []*Host) []*Host {
+	for _, a := range up {
+		group := slices.DeleteFunc(slices.Clone(up), func(b *Host) bool { return !reliablyLinked(a, b) })
+		if 2*len(group) > len(s.members) {
+			return group
+		}
+	}
+	return nil
+}
+
 // converged checks L1 for the store. A majority whose members all reach each other has one leader,
 // has applied the same entries, has every acknowledged write and runs the active generation.
 func (j *Checker) converged(lastElection time.Duration) (line string, ok bool) {
@@ -250,13 +267,12 @@ func (j *Checker) converged(lastElection time.Duration) (line string, ok bool) {
 	violated := func(format string, args ...any) (string, bool) {
 		return "L1 store: VIOLATED: " + fmt.Sprintf(format, args...), false
 	}
-	up := slices.DeleteFunc(slices.Clone(members), func(h *Host) bool { return h.Store() == nil || h.Store().Paused() })
-	for _, a := range up {
-		group := slices.DeleteFunc(slices.Clone(up), func(b *Host) bool { return !reliablyLinked(a, b) })
-		if 2*len(group) > len(members) {
-			up = group
-			break
-		}
+	if late := j.store.catchUp.violation; late != "" {
+		return violated("%s", late)
+	}
+	up := j.store.running()
+	if group := j.store.majority(up); group != nil {
+		up = group
 	}
 	if 2*len(up) <= len(members) {
 		return fmt.Sprintf("L1 store: not checked, only %d of %d members are available", len(up), len(members)), true

@@ -53,6 +53,8 @@ type Daemon interface {
 	// DiskHas reports whether a log entry is synced, and DiskEntry returns it or nil.
 	DiskHas(index, term uint64) bool
 	DiskEntry(index uint64) *raftpb.Entry
+	// DiskSound reports whether the store's disk is neither full nor slow.
+	DiskSound() bool
 	// ConnSync returns the director's connection sync table, nil if sync is off. group is its raft
 	// group if it is in touch with a majority, and otherwise 0.
 	ConnSync() (table FlowTable, group uint64)

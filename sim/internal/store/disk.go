@@ -16,6 +16,7 @@ import (
 type Disk struct {
 	State   replica.State
 	pending *replica.Save
+	takes   time.Duration // the pending write
 	Full    bool
 	Latency wire.Range // of a sync
 	Fate    Fate
@@ -51,13 +52,19 @@ func InitialState(first *raftpb.Snapshot) replica.State {
 // Repair removes all faults.
 func (d *Disk) Repair() { d.Full, d.Latency, d.Fate = false, syncLatency, fateByChance }
 
+// Sound reports whether the disk is neither full nor slow. A repair does not speed up a write in progress.
+func (d *Disk) Sound() bool {
+	stuck := d.pending != nil && d.takes > syncLatency.Max
+	return !d.Full && d.Latency == syncLatency && !stuck
+}
+
 // Write starts a write and returns how long it takes.
 func (d *Disk) Write(s replica.Save) (time.Duration, error) {
 	if d.Full {
 		return 0, errors.New("disk full: no space left on device")
 	}
-	d.pending = &s
-	return d.Chance.Between(d.Latency), nil
+	d.pending, d.takes = &s, d.Chance.Between(d.Latency)
+	return d.takes, nil
 }
 
 // Sync completes the write in progress.
