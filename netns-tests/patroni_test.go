@@ -125,13 +125,22 @@ func TestPatroniSilentSoak(t *testing.T) {
 	s.restartPatroni(s.primary)
 	s.sh(s.primary, patronictl+"resume --wait")
 	s.healthy()
+}
 
-	// The old primary stays writable, and its clients keep their connections, until the VIP moves.
+// In TestPatroniDeposedSoak, another host is promoted while the old primary stays writable.
+func TestPatroniDeposedSoak(t *testing.T) {
+	if !testenv.Soak() {
+		return
+	}
+	s := newPatroniSite(t)
+	s.synchronous()
 	s.changes("stalled Patroni", func() { s.signal("STOP", s.primary) }, func() {
 		s.deposed()
-		s.signal("CONT", s.replica)
+		s.signal("KILL", s.replica) // Patroni 3.0.2 can take the lock back if it wakes up after its ttl
+		s.startPatroni(s.replica)
 	})
 	s.sh("d1", "clusterctl drain "+s.replica+" --yes") // both now have priority 1
+	s.synchronous()
 	s.changes("killed Patroni", func() { s.signal("KILL", s.primary) }, func() {
 		s.deposed()
 		s.sh("d1", "clusterctl undrain "+s.primary)
@@ -245,6 +254,13 @@ func (s *patroniSite) staysUnowned(addr netip.Addr) {
 			s.Fatalf("%v took %s without an answer from Patroni", owners, addr)
 		}
 	}
+}
+
+// synchronous waits until commits wait for the replica. After a restart of Patroni, its list can say so wrongly.
+func (s *patroniSite) synchronous() {
+	s.Helper()
+	s.prints(s.primary, "psql -At -h 127.0.0.1 -U postgres -c \"SELECT 'is ' || sync_state FROM pg_stat_replication\"",
+		"is sync")
 }
 
 // deposed expects that the former primary, which still accepts writes, has neither VIP.

@@ -55,7 +55,8 @@ var seconds = map[string]time.Duration{
 	"TestMajorityLost": 40, "TestOneOwnerByLease": 40, "TestManual/docs-operate.md": 40,
 	"TestManual/docs-zh-operate.md":        40,
 	"TestManual/docs-examples-postgres.md": 50, "TestPostgresFormerPrimary": 60,
-	"TestPrimary": 45, "TestPatroni": 65, "TestPatroniSoak": 120, "TestPatroniSilentSoak": 180,
+	"TestPrimary": 45, "TestPatroni": 65, "TestPatroniSoak": 120, "TestPatroniSilentSoak": 110,
+	"TestPatroniDeposedSoak":     120,
 	"TestDroppedDirectorReturns": 45, "TestVIPProbe": 75,
 	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
