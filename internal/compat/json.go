@@ -18,8 +18,13 @@ func (s *source) printed(l list, command string, body *ast.BlockStmt, seen map[*
 	}
 	seen[body] = true
 	for call := range nodes[*ast.CallExpr](body) {
-		if f := s.function(call.Fun); f != nil && slices.Contains(printers, f.FullName()) {
+		switch f := s.function(call.Fun); {
+		case f == nil:
+		case slices.Contains(printers, f.FullName()):
 			s.addValue(l, "json "+command, call.Args[0], s.info.TypeOf(call.Args[0]))
+		case f.FullName() == streaming+".printObject":
+			value := s.initialValue(body, call.Args[1])
+			s.addValue(l, "json "+command, value, s.info.TypeOf(value))
 		}
 	}
 	for id := range nodes[*ast.Ident](body) {
@@ -35,6 +40,39 @@ func (s *source) printed(l list, command string, body *ast.BlockStmt, seen map[*
 // sameProgram reports whether two directories are one package, or siblings in an internal folder.
 func sameProgram(a, b string) bool {
 	return a == b || filepath.Dir(a) == filepath.Dir(b) && filepath.Base(filepath.Dir(a)) == "internal"
+}
+
+// initialValue returns the map literal with which body declares the variable e, and otherwise e.
+func (s *source) initialValue(body *ast.BlockStmt, e ast.Expr) ast.Expr {
+	use, ok := e.(*ast.Ident)
+	if !ok {
+		return e
+	}
+	for assign := range nodes[*ast.AssignStmt](body) {
+		name, named := assign.Lhs[0].(*ast.Ident)
+		lit, literal := assign.Rhs[0].(*ast.CompositeLit)
+		if named && literal && name.Pos() == s.info.Uses[use].Pos() && jsonKind(s.info.TypeOf(lit)) == "map" {
+			return lit
+		}
+	}
+	return e
+}
+
+// streaming is the package that prints large JSON objects piece by piece.
+const streaming = module + "cmd/clusterctl/internal/configcmd"
+
+// fieldType is the type of what is printed for a value in a map literal.
+func (s *source) fieldType(e ast.Expr) types.Type {
+	t := s.info.TypeOf(e)
+	switch t.String() {
+	case streaming + ".pieces":
+		return types.Typ[types.String]
+	case streaming + ".later":
+		for ret := range nodes[*ast.ReturnStmt](e) {
+			return s.info.TypeOf(ret.Results[0])
+		}
+	}
+	return t
 }
 
 // printers are the functions that commands and handlers pass their JSON output to.
@@ -55,7 +93,7 @@ func (s *source) addValue(l list, prefix string, e ast.Expr, t types.Type) {
 	}
 	for _, elt := range lit.Elts {
 		if kv, ok := elt.(*ast.KeyValueExpr); ok && s.text(kv.Key) != "" {
-			s.addType(l, prefix, "."+s.text(kv.Key), s.info.TypeOf(kv.Value), true, nil)
+			s.addType(l, prefix, "."+s.text(kv.Key), s.fieldType(kv.Value), true, nil)
 		}
 	}
 }
