@@ -31,8 +31,17 @@ const (
 	fourthRelease = "fa8ea598" // the first with variables and built-in checks
 )
 
-// rollingFrom are those that can be upgraded while they serve.
-var rollingFrom = []string{olderRules, secondRelease, thirdRelease, fourthRelease}
+// Each commit takes a minute to build, so the one that is no release is left to the soak.
+var withOlderRules = flag.Bool("older-rules", false, "also upgrade from the last commit with rules 3")
+
+// rollingFrom returns the commits that can be upgraded while they serve.
+func rollingFrom() []string {
+	commits := []string{secondRelease, thirdRelease, fourthRelease}
+	if *withOlderRules {
+		return append(commits, olderRules)
+	}
+	return commits
+}
 
 // noReleaseEnv says why the programs of a release could not be built.
 const noReleaseEnv = "QUORATE_TEST_NO_RELEASE"
@@ -51,7 +60,7 @@ func buildReleases(dir string) {
 		commits = append(commits, firstRelease, secondRelease)
 	}
 	if selected("TestUpgradeFromRelease") {
-		commits = append(commits, rollingFrom...)
+		commits = append(commits, rollingFrom()...)
 	}
 	if selected("TestSyncInMixedPair") {
 		commits = append(commits, thirdRelease)
@@ -96,7 +105,7 @@ func (w *world) install(host, from string) {
 // version would not understand, and the VIP answers every ping from the same director.
 func TestUpgradeFromRelease(t *testing.T) {
 	t.Parallel()
-	for _, release := range rollingFrom {
+	for _, release := range rollingFrom() {
 		t.Run(release, func(t *testing.T) { upgradeFrom(t, release) })
 	}
 	t.Run("join", secondReleaseJoins)
