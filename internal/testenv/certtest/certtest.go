@@ -1,4 +1,3 @@
-// Package certtest issues certificates with chosen dates for tests.
 package certtest
 
 import (

@@ -1,0 +1,2 @@
+// Package certtest issues certificates with chosen dates for tests.
+package certtest
