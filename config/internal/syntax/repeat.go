@@ -12,7 +12,8 @@ import (
 // multi-line variable or repetition inside it is read to the end before the next value.
 type repetition struct {
 	names   []string
-	values  [][]string
+	steps   int
+	values  func(step int) []string // computed on demand, because a nested repetition starts many times
 	next    int
 	rest    Line
 	shadows []*variable // previous definitions of the names
@@ -21,7 +22,7 @@ type repetition struct {
 // repeat reads the line with the next value.
 func (r *reader) repeat(f *frame) {
 	rep := f.rep
-	if rep.next == len(rep.values) {
+	if rep.next == rep.steps {
 		for i, n := range rep.names {
 			if delete(r.vars, n); rep.shadows[i] != nil {
 				r.vars[n] = rep.shadows[i]
@@ -30,10 +31,11 @@ func (r *reader) repeat(f *frame) {
 		r.frames = r.frames[:len(r.frames)-1]
 		return
 	}
+	values := rep.values(rep.next)
 	for i, n := range rep.names {
 		v := ""
-		if i < len(rep.values[rep.next]) {
-			v = rep.values[rep.next][i]
+		if i < len(values) {
+			v = values[i]
 		}
 		r.vars[n] = &variable{value: v}
 	}
@@ -113,8 +115,8 @@ func (r *reader) sequence(l Line, f *frame) bool {
 				return bad(open, usage, "%q has more values than there are variable names",
 					lex.Shorten(strings.Join(tuple, ",")))
 			}
-			rep.values = append(rep.values, tuple)
 		}
+		rep.steps, rep.values = len(args)-1, func(step int) []string { return args[1+step] }
 	} else if why := rep.count(args[1:], word == "~SEQx"); why != "" {
 		return bad(open, usage, "%s", why)
 	}
@@ -204,12 +206,11 @@ func (rep *repetition) count(args [][]string, hex bool) (why string) {
 	case (end-start)/step > maxRepetitions:
 		return fmt.Sprintf("more than %d repetitions", maxRepetitions)
 	}
-	for v := start; (step > 0 && v <= end) || (step < 0 && v >= end); v += step {
-		text := strconv.FormatInt(v, 10)
-		if hex {
-			text = strconv.FormatInt(v, 16)
-		}
-		rep.values = append(rep.values, []string{text})
+	base := 10
+	if hex {
+		base = 16
 	}
+	rep.steps = int((end-start)/step) + 1
+	rep.values = func(i int) []string { return []string{strconv.FormatInt(start+int64(i)*step, base)} }
 	return ""
 }
