@@ -309,8 +309,9 @@ func (l *Loop) loop(ctx context.Context, life *supervisor.Lifeline) {
 	l.house.SetPulse(l.housekeepingEvery())
 	var soon <-chan time.Time
 	for ctx.Err() == nil { // cancellation takes precedence over other inputs
-		if at, ok := l.machine.Deadline(); ok {
-			l.alarm.Set(at)
+		due, timed := l.machine.Deadline()
+		if timed {
+			l.alarm.Set(due)
 		}
 		if l.dirty && soon == nil {
 			soon = time.After(statusCoalesce)
@@ -319,6 +320,9 @@ func (l *Loop) loop(ctx context.Context, life *supervisor.Lifeline) {
 		case <-ctx.Done():
 			return
 		case v := <-l.inbox:
+			if timed { // after a stall, an advert may arrive first and replace the overdue deadline
+				l.noteLateness(due)
+			}
 			l.input(v)
 		case <-l.alarm.C:
 			if at, ok := l.machine.Deadline(); ok && l.alarm.Rang() {
@@ -377,9 +381,8 @@ func (l *Loop) housekeep() {
 // tick serves a deadline. If it is late, queued input is handled first, so that a stalled process
 // does not mistake its own delay for silent peers.
 func (l *Loop) tick(at time.Duration) {
-	late := clock.Instant() - at
+	late := l.noteLateness(at)
 	l.handler.BeforeTick()
-	l.lateness.Add(at+late, late)
 	if late > 5*time.Millisecond {
 		l.Drain()
 	}
@@ -388,6 +391,13 @@ func (l *Loop) tick(at time.Duration) {
 		l.cfg.Log.Warn(fmt.Sprintf("A thread timer expired %.3f seconds ago", late.Seconds()), "late", late)
 	}
 	l.Step(node.Tick{})
+}
+
+// noteLateness records and returns by how much a deadline has passed.
+func (l *Loop) noteLateness(due time.Duration) time.Duration {
+	now := clock.Instant()
+	l.lateness.Add(now, now-due)
+	return now - due
 }
 
 // defaultLateAfter is the timer delay that is worth a warning, unless the advert interval is shorter.
