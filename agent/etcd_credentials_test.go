@@ -107,6 +107,8 @@ func TestEtcdCertificateExpires(t *testing.T) {
 		"another etcd": onEtcd(other), "a prefix without permission": elsewhere, "the expired certificate": stillExpired} {
 		if _, err := migrate(t, ms[0], a); err == nil || !strings.Contains(api.AsError(err).Hint, "nothing was changed") {
 			t.Errorf("%s: %+v", what, api.AsError(err))
+		} else if a == foreign && !strings.Contains(err.Error(), "--trusted-ca-file") {
+			t.Errorf("%s: the error does not point at the issuer: %v", what, err)
 		}
 	}
 	// Without quorum, a director cannot know whether a remote administrator has been removed.

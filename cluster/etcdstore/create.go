@@ -109,8 +109,13 @@ func Leave(dir string) (kept string, err error) {
 
 func (a *Access) unusable(err error) error {
 	why, _ := a.diagnose(err)
+	_, answered := errors.AsType[rpctypes.EtcdError](rpctypes.Error(err))
 	if errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied) {
 		why += "; the etcd user needs the readwrite permission for the prefix " + a.Prefix
+	}
+	if issuer := a.foreignIssuer(); issuer != "" && !answered {
+		why += fmt.Sprintf("; the client certificate was issued by %q, not by the CA of --etcd-ca: check that etcd's "+
+			"--trusted-ca-file has that issuer", issuer)
 	}
 	return fmt.Errorf("etcd at %s cannot be used: %s", strings.Join(a.Endpoints, ", "), why)
 }

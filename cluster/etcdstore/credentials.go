@@ -116,12 +116,33 @@ func (a *Access) credentialFault(err error) string {
 
 // expiries returns the end date of each certificate in a PEM text.
 func expiries(text string) (ends []time.Time) {
-	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			ends = append(ends, cert.NotAfter)
-		}
+	for _, cert := range certificatesIn(text) {
+		ends = append(ends, cert.NotAfter)
 	}
 	return ends
+}
+
+func certificatesIn(text string) (certs []*x509.Certificate) {
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			certs = append(certs, cert)
+		}
+	}
+	return certs
+}
+
+// foreignIssuer names the issuer of the client's chain unless it is one of a.CA. etcd may trust it all the same.
+func (a *Access) foreignIssuer() string {
+	chain, roots := certificatesIn(a.Cert), certificatesIn(a.CA)
+	if len(chain) == 0 || len(roots) == 0 {
+		return ""
+	}
+	for _, cert := range chain {
+		if slices.ContainsFunc(roots, func(root *x509.Certificate) bool { return cert.CheckSignatureFrom(root) == nil }) {
+			return ""
+		}
+	}
+	return chain[len(chain)-1].Issuer.String()
 }
 
 // diagnose returns why requests fail with err, and the remedy if the credentials are the cause.

@@ -131,6 +131,7 @@ another, until a majority has switched. The others follow automatically.`,
 				if res.Was != "" {
 					console.Say(w, "after all directors have migrated, delete the old store: etcdctl del "+
 						"--prefix %s\n", res.Was)
+					console.Say(w, "etcdctl needs that etcd's --endpoints, and its --cacert, --cert and --key or --user\n")
 				}
 			})
 		}}
