@@ -19,6 +19,7 @@ import (
 // TestProbe runs the checks of a file against servers of this test, and takes the digest of a page
 // as genhash does.
 func TestProbe(t *testing.T) {
+	t.Parallel() // after the tests that change directory, which a thread that has started a script does not follow
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "well\n")
 	}))
