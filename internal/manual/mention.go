@@ -59,6 +59,9 @@ func Check(root *cobra.Command, words []string, strict bool) error {
 	cmd := root
 	for i := 0; i < len(words); i++ {
 		w := words[i]
+		if w == "--" { // only arguments follow
+			break
+		}
 		if !strings.HasPrefix(w, "-") || w == "-" {
 			next, _, err := cmd.Find([]string{w})
 			switch {

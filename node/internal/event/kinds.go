@@ -29,6 +29,8 @@ const (
 	EventBFDDown EventKind = "bfd.down"
 	// A bfd_instance is up.
 	EventBFDUp EventKind = "bfd.up"
+	// A certificate that the director depends on expires soon, or has expired.
+	EventCertificateExpiry EventKind = "certificate.expiry"
 	// A health check is skipped: its script cannot be started, its source address, port or interface is missing, or the
 	// script policy forbids its target address or TLS files.
 	EventCheckDisabled EventKind = "check.disabled"
@@ -152,8 +154,6 @@ const (
 	EventRouteWithheld EventKind = "route.withheld"
 	// A BGP session is established.
 	EventBGPUp EventKind = "bgp.up"
-	// A certificate that the director depends on expires soon, or has expired.
-	EventCertificateExpiry EventKind = "certificate.expiry"
 	// A BGP session was lost, cannot be established, or ends because clusterd is stopping.
 	EventBGPDown EventKind = "bgp.down"
 	// This director's probes cannot reach a service on a VIP that another director owns.

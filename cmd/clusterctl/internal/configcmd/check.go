@@ -52,7 +52,8 @@ prints these fields:
 		Example: `  clusterctl check keepalived.conf --nodes d1,d2,d3
 
   # in .git/hooks/pre-commit
-  git diff --cached --name-only -z -- '*.conf' | xargs -0r clusterctl check --strict --`,
+  git diff --cached --name-only -z -- '*.conf' |
+    xargs -0r clusterctl check --strict --`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			defer collectLess()()
 			src := &lint.Disk{In: c.In}
