@@ -204,7 +204,8 @@ func (l *lab) fault(n byte) {
 		percent := l.chance(90)
 		l.cut = func(uint64, uint64) bool { return l.chance(100) < percent }
 	case kind == 4: // any set of directions
-		cuts := l.chance(1<<25) & l.chance(1<<25)
+		cuts := l.chance(1 << 25)
+		cuts &= l.chance(1 << 25) // a quarter of them
 		l.cut = func(from, to uint64) bool { return cuts>>(5*(from-1)+to-1)&1 == 1 }
 	case kind == 5:
 		l.cut = func(from, to uint64) bool { return from == id || to == id }

@@ -56,7 +56,7 @@ func pace(b budget) {
 }
 
 // runtimeStderr keeps descriptor 2 from being closed by the collector once os.Stderr is replaced.
-var runtimeStderr *os.File
+var runtimeStderr *os.File //nolint:unused // it only holds the reference
 
 // divertCrashes sends the runtime's own output, which always goes to descriptor 2, to pipe.
 func divertCrashes(pipe int) {
