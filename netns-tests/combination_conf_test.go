@@ -76,13 +76,13 @@ func (s *combinedSite) render(f siteFile) string {
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("# revision %d\nglobal_defs {\n script_user root\n enable_script_security\n}", f.revision)
 	test := fmt.Sprintf(`script "/bin/bash -c 'exec 3</dev/tcp/127.0.0.1/%d'"`, localPort)
-	const builtIn = "TCP_CHECK {\n  connect_port %d\n }"
 	if s.has(builtInCheck, onPrimary) {
-		test = fmt.Sprintf(builtIn, localPort)
+		test = fmt.Sprintf("TCP_CHECK {\n  connect_port %d\n }", localPort)
 	}
 	line("vrrp_script service {\n %s\n interval %v\n timeout 10\n}", test, s.scriptInterval().Seconds())
 	if s.has(onPrimary) {
-		line("vrrp_script role {\n "+builtIn+"\n timeout 10\n primary\n}", rolePort)
+		line("vrrp_script role {\n HTTP_GET {\n  connect_port %d\n  url {\n   path /\n  }\n }\n timeout 10\n primary\n}",
+			rolePort)
 	}
 	if s.has(withGroup) {
 		line("vrrp_sync_group BOTH {\n group {\n  VI_A\n  VI_B\n }\n sync_group_tracking_weight\n}")
