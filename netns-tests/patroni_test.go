@@ -79,7 +79,14 @@ func TestPatroni(t *testing.T) {
 	s.postgres(s.primary, "stop")
 	s.noOwner(vip)
 	s.owned(5*time.Second, s.replica, replicaVIP, "d1", "d2")
-	s.fails("d3", "clusterctl status --check", "CRITICAL")
+	// A worker reports its status 50 ms after it has changed the kernel.
+	s.eventually(time.Second, "status is CRITICAL", func() string {
+		lines, err := s.typed(manual.Step{Host: "d3", Command: "clusterctl status --check"})
+		if out := strings.Join(lines, "\n") + "\n"; err == nil || !strings.Contains(out, "CRITICAL") {
+			return out
+		}
+		return ""
+	})
 	s.postgres(s.replica, "stop")
 	s.noOwner(replicaVIP)
 	if status := s.askPatroni(s.primary, "/primary"); status != http.StatusOK {
