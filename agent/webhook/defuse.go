@@ -1,6 +1,10 @@
 package webhook
 
-import "strings"
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
 
 // Alerts quote real servers and scripts. In a chat, their text must not mention anybody, or become a
 // link that hides its target: @name, <@name>, <!channel>, <at>, <a>, [text](url).
@@ -27,5 +31,5 @@ func splitMentions(text string) string {
 }
 
 func isAlphanumeric(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+	return c < utf8.RuneSelf && (unicode.IsLetter(rune(c)) || unicode.IsDigit(rune(c)))
 }

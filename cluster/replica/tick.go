@@ -34,9 +34,10 @@ func (r *Replica) idle() uint64 {
 
 // rests reports that there is nothing to do, and has not been for a while.
 func (r *Replica) rests() bool {
-	return r.ticks-r.workedAt >= uint64(r.cfg.ElectionTicks) && r.leader != raft.None && !r.busy &&
-		r.leaving == 0 && r.stopping == 0 && r.reelection.due == 0 && r.asked.readers == nil &&
-		len(r.held)+len(r.open)+len(r.reads)+len(r.early) == 0
+	quiet := r.ticks-r.workedAt >= uint64(r.cfg.ElectionTicks) && !r.busy
+	noRequests := r.asked.readers == nil && len(r.held)+len(r.open)+len(r.reads)+len(r.early) == 0
+	noPlans := r.leaving == 0 && r.stopping == 0 && r.reelection.due == 0
+	return quiet && noRequests && noPlans && r.leader != raft.None
 }
 
 // sleptThrough counts the ticks that have passed since the last event and were of no use.

@@ -55,14 +55,15 @@ func pace(b budget) {
 	runtime.AddCleanup(new([32]byte), pace, b)
 }
 
-// runtimeStderr keeps descriptor 2 from being closed by the collector once os.Stderr is replaced.
-var runtimeStderr *os.File //nolint:unused // it only holds the reference
+// runtimeStderr is descriptor 2, to which the runtime always writes. The reference keeps the collector from
+// closing it once os.Stderr is replaced.
+var runtimeStderr = os.Stderr
 
-// divertCrashes sends the runtime's own output, which always goes to descriptor 2, to pipe.
+// divertCrashes sends the runtime's own output to pipe.
 func divertCrashes(pipe int) {
-	own, err := unix.FcntlInt(2, unix.F_DUPFD_CLOEXEC, 3)
-	if err == nil && unix.Dup3(pipe, 2, 0) == nil {
-		runtimeStderr, os.Stderr = os.Stderr, os.NewFile(uintptr(own), os.Stderr.Name())
+	own, err := unix.FcntlInt(runtimeStderr.Fd(), unix.F_DUPFD_CLOEXEC, 3)
+	if err == nil && unix.Dup3(pipe, int(runtimeStderr.Fd()), 0) == nil {
+		os.Stderr = os.NewFile(uintptr(own), runtimeStderr.Name())
 	}
 	_ = unix.Close(pipe)
 }
