@@ -31,7 +31,7 @@ const (
 	fourthRelease = "fa8ea598" // the first with variables and built-in checks
 )
 
-// Each commit takes a minute to build, so the one that is no release is left to the soak.
+// Each commit must be built first, so the one that is no release is left to the soak.
 var withOlderRules = flag.Bool("older-rules", false, "also upgrade from the last commit with rules 3")
 
 // rollingFrom returns the commits that can be upgraded while they serve.
