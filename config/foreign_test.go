@@ -35,6 +35,17 @@ func TestForeignFilesAreRefused(t *testing.T) {
 		{"[\n  {\n    \"keyword\": \"vrrp_instance\"\n  }\n]\n", "JSON"},
 		{"<?xml version=\"1.0\"?>\n<a/>\n", "XML"},
 		{many(500, "web%d,%d,%d,up\n"), "other text"},
+		{"user www-data;\nworker_processes auto;\ninclude /etc/nginx/modules-enabled/*.conf;\nevents {\n" +
+			"\tworker_connections 768;\n}\nhttp {\n\tsendfile on;\n\tinclude mime.types;\n}\n", "another program"},
+		{"include a.conf;\nserver {\n  listen 80;\n}\n", "another program"},
+		{"global\n  log /dev/log local0\n  user haproxy\n  group haproxy\ndefaults\n  mode http\n" +
+			"  timeout connect 5s\nfrontend www\n  bind *:80\nbackend web\n  balance roundrobin\n" +
+			"  server a 10.0.0.1:80 check\n", "another program"},
+		{"network:\n  version: 2\n  ethernets:\n    eth0:\n      dhcp4: true\n", "another program"},
+		{"[Service]\nExecStart=/usr/sbin/keepalived -n\n", "another program"},
+		{"<VirtualHost *:80>\n  ServerName a\n</VirtualHost>\n", "another program"},
+		{"Port 22\nPermitRootLogin no\n", "another program"},
+		{"#!/bin/sh\nexit 0\n", "a script"},
 		{archive.String(), "archive"},
 		{packed.String(), "archive"},
 		{string(noise), "binary"},
@@ -63,6 +74,14 @@ func TestConfigurationsAreNotForeign(t *testing.T) {
 		many(500, "ops+%d%d%d@example.com\n"),
 		many(500, "\"chk %d%d%d\" weight 5\n"),
 		many(500, "future_keyword_%d%d%d on\n"),
+		many(500, "real_server 10.%d.%d.%d 80 {\n weight 1\n TCP_CHECK {\n }\n}\n"),
+		many(500, "real_server 10.%d.%d.%d 80 {\n weight 1;\n}\n"),
+		many(500, "10.%d.%d.%d;\n"),
+		many(500, "chk%d%d%d weight -5\n"),
+		many(500, "blackhole 10.%d.%d.%d/32\n"),
+		many(500, "default via 10.%d.%d.%d\n"),
+		many(500, "fwmark %d%d%d table 5\n"),
+		many(500, "neighbor 10.%d.%d.%d {\n}\n"),
 		many(500, "${SERVER_%d%d%d}\n"),
 		many(500, "@d1 from 10.%d.%d.%d table 5\n"),
 		many(500, "// changed at 10:00:00 by u%d%d%d\n") + "weight 5\nvirtual_server 10.0.0.1 80 {\n}\n",
@@ -91,5 +110,21 @@ func TestConfigurationsAreNotForeign(t *testing.T) {
 		"conf.d/notes": "Dec 30 10:00:00 restarted\n"}
 	if _, ds := ParseAsKeepalived("k", stray, Options{}); ds.HasErrors() {
 		t.Errorf("keepalived starts with a stray file among its includes, but: %s", ds.Text(nil))
+	}
+}
+
+// The hint names @ prefixes only where one can be the cause.
+func TestHintForFileWithoutInstances(t *testing.T) {
+	const routes = "static_routes {\n 10.1.0.0/16 via 10.0.0.1 dev eth0\n}\n"
+	files := Files{"d1": routes, "d2": routes + "static_ipaddress {\n 10.0.0.2/24 dev eth0\n}\n"}
+	for _, nodes := range [][]string{{"d1"}, {"d1", "d2"}} {
+		_, ds := Merge("all", nodes, map[string]string{"d1": "d1", "d2": "d2"}, func(string) Source { return files })
+		if text := ds.Text(nil); !strings.Contains(text, "are not enough") || strings.Contains(text, "@ prefixes") {
+			t.Errorf("%v: %s", nodes, text)
+		}
+	}
+	_, ds := Render("k", Files{"k": "@d9 virtual_server 10.0.0.1 80 { }\n"}, []string{"d1"})
+	if text := ds.Text(nil); !strings.Contains(text, "@ prefixes") {
+		t.Errorf("a service for another director: %s", text)
 	}
 }

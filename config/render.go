@@ -156,9 +156,15 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 		return len(out[node].Instances)+len(out[node].VirtualServers)+len(out[node].Cluster.ActiveVIPs()) > 0
 	})
 	if readable && len(empty) > 0 {
+		hint := "check the @ prefixes: every director needs at least one vrrp_instance or virtual_server"
+		absent := func(id syntax.Word) bool { return !slices.Contains(nodes, id.Text) }
+		if len(empty) == len(nodes) && !slices.ContainsFunc(ids, absent) { // no prefix hides a block
+			hint = "add one, or use the main file if this is an included one; " +
+				"static addresses, routes and other settings are not enough"
+		}
 		s.Add(Diagnostic{Severity: Error, Code: "renders-empty", Pos: At(main, 0, 0), Nodes: empty,
 			Message: "the file has neither a vrrp_instance nor a virtual_server",
-			Hint:    "check the @ prefixes: every director needs at least one vrrp_instance or virtual_server"})
+			Hint:    hint})
 	}
 	x := crossCheck{Sink: s, nodes: nodes, hosts: hosts, configs: out, weights: map[string]map[string]int{}}
 	for _, node := range nodes {

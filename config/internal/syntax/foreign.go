@@ -2,12 +2,14 @@ package syntax
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"unicode"
 	"unicode/utf8"
 
 	"quorate/config/internal/lex"
+	"quorate/config/internal/paste"
 	"quorate/config/internal/schema"
 )
 
@@ -27,13 +29,14 @@ const hintWrongFile = "check the file name; the configuration is usually /etc/ke
 // keywords of a later keepalived. The file must also have the marks of another format.
 func foreignKind(text string, keywords *schema.Schema) (kind, hint string) {
 	var sample []string
-	known := 0
+	known, startsKnown := 0, false
 	for line := range strings.Lines(text) {
 		if code := codeOf(line); code != "" {
 			if _, is := keywords.BlockOf(leadingKeyword(code)); is || isDirective(code) {
-				if known++; len(sample) == 0 {
-					return "", ""
-				}
+				known, startsKnown = known+1, startsKnown || len(sample) == 0
+			}
+			if len(sample) == 0 && isTopLevel(code, keywords) {
+				return "", ""
 			}
 			if sample = append(sample, code); len(sample) == sampleLines {
 				break
@@ -43,10 +46,11 @@ func foreignKind(text string, keywords *schema.Schema) (kind, hint string) {
 	switch head := text[:min(len(text), sampleBytes)]; {
 	case len(sample) == 0:
 		return "", ""
-	case isBinary(head): // an archive may well contain a configuration
+	case !startsKnown && isBinary(head): // an archive may well contain a configuration
 		return "a binary file or an archive", "unpack it if it is an archive; otherwise " + hintWrongFile
-	case known > 0:
-		return "", ""
+	case strings.HasPrefix(head, "#!/"):
+		kind, hint = "a script", hintWrongFile
+	case known > 0: // a few keywords, such as user and timeout, occur in many formats
 	case startsJSON().MatchString(head):
 		kind, hint = "JSON", `if it is the output of "clusterctl render -o json", convert it with "clusterctl render `+
 			`--from-json FILE"; otherwise `+hintWrongFile
@@ -56,6 +60,9 @@ func foreignKind(text string, keywords *schema.Schema) (kind, hint string) {
 		kind, hint = "a log", hintWrongFile
 	case len(sample) == sampleLines && count(sample, mayBeStatement) < sampleLines/10:
 		kind, hint = "some other text", hintWrongFile
+	}
+	if kind == "" && mostlyForeign(sample, keywords) && !paste.HasLineNumbers(text) {
+		kind, hint = "another program's configuration, or some other text", hintWrongFile
 	}
 	if kind == "" || hasTopLevelLine(text, keywords) {
 		return "", ""
@@ -68,6 +75,8 @@ var (
 	startsMarkup = pattern(`^\s*<(?i:\?xml|!doctype|html)`)
 	// A time of day, or the kernel's time since boot.
 	timestamp = pattern(`(^|\D)\d\d:\d\d:\d\d(\D|$)|^\[ *\d+\.\d{6}\]`)
+	// An IP address, a prefix or a range.
+	address = pattern(`^(\d+(\.\d+){3}|[\da-fA-F]*(:[\da-fA-F.]*){2,})([-/][\da-fA-F.:/]+)?;?$`)
 	// A keyword, a name, an address or range, or a mail address.
 	firstWord = pattern(`^["<]?[\pL\d_:.@/%+*-]+[">]?;?([\s{}]|$)`)
 )
@@ -98,17 +107,50 @@ func leadingKeyword(code string) string {
 func isDirective(code string) bool {
 	code = lex.SkipConditions(code)
 	_, _, _, defines := lex.Definition(code)
-	return defines || lex.IsRepetition(code) || IsInclude(lex.FirstWord(code))
+	includes := IsInclude(lex.FirstWord(code)) && !strings.HasSuffix(code, ";") // nginx has "include FILE;"
+	return defines || lex.IsRepetition(code) || includes
 }
 
 // hasTopLevelLine reports whether keepalived could use any line of text.
 func hasTopLevelLine(text string, keywords *schema.Schema) bool {
 	for line := range strings.Lines(text) {
-		if code := codeOf(line); keywords.Root.Lookup(leadingKeyword(code)) != nil || isDirective(code) {
+		if isTopLevel(codeOf(line), keywords) {
 			return true
 		}
 	}
 	return false
+}
+
+func isTopLevel(code string, keywords *schema.Schema) bool {
+	return keywords.Root.Lookup(leadingKeyword(code)) != nil || isDirective(code)
+}
+
+// minForeignLines keeps one mistyped line from condemning a short fragment.
+const minForeignLines = 2
+
+// mostlyForeign reports whether more lines speak against a fragment of a configuration than for one.
+func mostlyForeign(sample []string, keywords *schema.Schema) bool {
+	isKeyword := func(word string) bool {
+		return slices.ContainsFunc(keywords.Blocks, func(b *schema.Block) bool { return b.Lookup(word) != nil })
+	}
+	own, foreign := 0, 0
+	for _, code := range sample {
+		code = lex.SkipConditions(code)
+		first, rest := lex.CutWord(code)
+		second, _ := lex.CutWord(rest)
+		switch {
+		case code == "" || code[0] == '$' || code[0] == '"' || isDirective(code) || lex.IsForeignComment(code):
+		case isKeyword(leadingKeyword(code)) || address().MatchString(first):
+			own++
+		case strings.HasSuffix(code, ";") || strings.HasSuffix(first, ":") || !mayBeStatement(code):
+			foreign++ // as in nginx, YAML or INI
+		case isKeyword(second) || address().MatchString(second) || first == "default": // a tracker or a route
+			own++
+		case second != "" && second[0] != '{' && !strings.Contains(first, "_"):
+			foreign++ // a setting that does not look like a keyword of a later keepalived
+		}
+	}
+	return foreign >= minForeignLines && foreign > own
 }
 
 // isBinary reports whether there are more control characters than stray bytes would explain. Random data
