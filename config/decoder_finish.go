@@ -145,19 +145,23 @@ func (d *decoder) checkStrict() {
 }
 
 func (d *decoder) checkAddresses() {
-	seen := map[ScopedAddr]string{}
+	if len(d.cfg.Instances) < 2 {
+		return
+	}
+	type listing struct {
+		in *Instance
+		at Pos
+	}
+	seen := map[ScopedAddr]listing{}
 	for _, i := range d.cfg.Instances {
-		var first []Address // an instance may have an address on several interfaces
 		for _, a := range i.Addresses() {
-			if owner, ok := seen[i.Scoped(a)]; ok {
-				d.Warnf(a.Pos, "duplicate-address", "virtual_ipaddress",
-					"list the VIP in one instance only", "%s also belongs to %s", a.Prefix.Addr(), owner)
+			// An instance may have an address on several interfaces.
+			if owner, ok := seen[i.Scoped(a)]; ok && owner.in != i {
+				d.Warnf(a.Pos, "duplicate-address", "virtual_ipaddress", "list the VIP in one instance only",
+					"%s also belongs to vrrp_instance %s at %s", a.Prefix.Addr(), owner.in.Name, owner.at)
 			} else {
-				first = append(first, a)
+				seen[i.Scoped(a)] = listing{i, a.Pos}
 			}
-		}
-		for _, a := range first {
-			seen[i.Scoped(a)] = fmt.Sprintf("vrrp_instance %s at %s", i.Name, a.Pos)
 		}
 	}
 }

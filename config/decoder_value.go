@@ -70,9 +70,9 @@ func article(what string) string {
 // last one without a word.
 func put[T any](d *decoder, s *syntax.Stmt, field *Value[T], v T, at Pos) {
 	if field.Set {
-		d.Warnf(s.Pos, "duplicate-keyword", s.Keyword(), "delete the line at "+field.Pos.String()+
-			", which is ignored", "%s is already set at %s; this line replaces it", s.Keyword(),
-			field.Pos)
+		old := field.Pos.String()
+		d.Warnf(s.Pos, "duplicate-keyword", s.Keyword(), "delete the line at "+old+", which is ignored",
+			"%s is already set at %s; this line replaces it", s.Keyword(), old)
 	}
 	*field = Value[T]{V: v, Set: true, Pos: at}
 }

@@ -86,6 +86,17 @@ type Instance struct {
 // Addresses are all virtual addresses of the instance, also those that its adverts do not name.
 func (i *Instance) Addresses() []Address { return slices.Concat(i.VIPs, i.ExcludedVIPs) }
 
+// eachAddress iterates over Addresses without copying the lists.
+func (i *Instance) eachAddress(yield func(*Address) bool) {
+	for _, list := range [][]Address{i.VIPs, i.ExcludedVIPs} {
+		for k := range list {
+			if !yield(&list[k]) {
+				return
+			}
+		}
+	}
+}
+
 // Has reports whether the instance has a virtual address.
 func (i *Instance) Has(vip netip.Addr) bool {
 	return slices.ContainsFunc(i.Addresses(), func(a Address) bool { return a.Prefix.Addr() == vip })

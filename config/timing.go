@@ -333,7 +333,7 @@ func (d *decoder) vipUses() vipUses {
 	u := vipUses{served: map[netip.Addr]bool{}, fwmark: f.fwmark}
 	var vips []netip.Addr
 	for _, i := range d.cfg.Instances {
-		for _, a := range i.Addresses() {
+		for a := range i.eachAddress {
 			vips = append(vips, a.Prefix.Addr())
 		}
 	}
@@ -384,18 +384,21 @@ func (u vipUses) gateway(vip netip.Prefix) bool {
 // obstacle returns why the VIPs of a unit rule out automatic fast takeover, or "". Connections to a
 // VIP without a virtual server end on the director itself, so a move breaks them.
 func (u vipUses) obstacle(unit moveUnit) string {
-	var vips []Address
+	var vips []netip.Prefix
 	for _, i := range unit.members {
-		vips = append(append(vips, i.VIPs...), i.ExcludedVIPs...)
+		vips = slices.Grow(vips, len(i.VIPs)+len(i.ExcludedVIPs))
+		for a := range i.eachAddress {
+			vips = append(vips, a.Prefix)
+		}
 	}
-	served := func(a Address) bool { return u.served[a.Prefix.Addr()] }
+	served := func(p netip.Prefix) bool { return u.served[p.Addr()] }
 	why := "no VIP has a virtual server"
 	if slices.ContainsFunc(vips, served) {
-		k := slices.IndexFunc(vips, func(a Address) bool { return !served(a) && !u.gateway(a.Prefix) })
+		k := slices.IndexFunc(vips, func(p netip.Prefix) bool { return !served(p) && !u.gateway(p) })
 		if k < 0 {
 			return ""
 		}
-		why = vips[k].Prefix.Addr().String() + " has no virtual server"
+		why = vips[k].Addr().String() + " has no virtual server"
 	}
 	if u.fwmark {
 		why += "; to use fast takeover with fwmark services, set dead_interval 0.3"

@@ -199,7 +199,7 @@ func addressList(list func(*decoder) *[]Address, kw string) setter {
 	return func(d *decoder, item *syntax.Stmt) {
 		if a, ok := d.addressLine(item, kw); ok {
 			l := list(d)
-			*l = append(*l, a)
+			*l = appendDoubling(*l, a)
 		}
 	}
 }
@@ -211,7 +211,7 @@ func (d *decoder) closeAddresses(i *Instance) {
 		addr netip.Addr
 		dev  string
 	}
-	seen := map[place]Pos{}
+	seen := make(map[place]Pos, len(i.VIPs)+len(i.ExcludedVIPs))
 	repeats := func(a Address, kw string) bool {
 		key := place{a.Prefix.Addr(), i.DevOf(a)}
 		at, is := seen[key]
@@ -243,11 +243,10 @@ func (d *decoder) closeAddresses(i *Instance) {
 		}
 		i.VIPs = append(i.VIPs, a)
 	}
-	lines, i.ExcludedVIPs = i.ExcludedVIPs, nil
-	for _, a := range lines {
-		if !repeats(a, "virtual_ipaddress_excluded") {
-			i.ExcludedVIPs = append(i.ExcludedVIPs, a)
-		}
+	i.ExcludedVIPs = slices.DeleteFunc(i.ExcludedVIPs,
+		func(a Address) bool { return repeats(a, "virtual_ipaddress_excluded") })
+	if len(i.ExcludedVIPs) == 0 {
+		i.ExcludedVIPs = nil
 	}
 }
 

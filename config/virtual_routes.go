@@ -33,9 +33,18 @@ const (
 func listOf[T any](decode func(*decoder, *syntax.Stmt, string) (T, bool), kw string, list func(*decoder) *[]T) setter {
 	return func(d *decoder, item *syntax.Stmt) {
 		if v, ok := decode(d, item, kw); ok {
-			*list(d) = append(*list(d), v)
+			*list(d) = appendDoubling(*list(d), v)
 		}
 	}
+}
+
+// appendDoubling is append for large elements. That grows a long list by a quarter at a time, and so
+// copies each element five times.
+func appendDoubling[T any](list []T, v T) []T {
+	if len(list) == cap(list) {
+		list = slices.Grow(list, len(list))
+	}
+	return append(list, v)
 }
 
 func joined(words []syntax.Word) string { return strings.Join(syntax.Texts(words), " ") }

@@ -328,7 +328,7 @@ func (d *decoder) checkServices() {
 	var filter [1 << 12]bool // avoids most map lookups
 	slot := func(a netip.Addr) *bool { b := a.As16(); return &filter[int(b[14]&15)<<8|int(b[15]^b[13])] }
 	for _, i := range d.cfg.Instances {
-		for _, a := range i.Addresses() {
+		for a := range i.eachAddress {
 			vips[a.Prefix.Addr()], *slot(a.Prefix.Addr()) = a.Pos, true
 		}
 	}

@@ -146,7 +146,10 @@ func (d *decoder) checkGroups() {
 		kept := g.Members[:0]
 		for _, m := range g.Members {
 			if byName[m.V] == nil {
-				hint := didYouMean(m.V, names, "define vrrp_instance "+m.V)
+				hint := "define vrrp_instance " + m.V
+				if !d.Full() { // the search is slow, and the error would be dropped
+					hint = didYouMean(m.V, names, hint)
+				}
 				d.Errorf(m.Pos, "unknown-instance", "group", hint,
 					"there is no vrrp_instance %q; keepalived would omit it from vrrp_sync_group %s",
 					lex.Shorten(m.V), g.Name)

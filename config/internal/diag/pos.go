@@ -2,7 +2,7 @@ package diag
 
 import (
 	"cmp"
-	"fmt"
+	"strconv"
 	"unique"
 )
 
@@ -53,9 +53,9 @@ func (p Pos) String() string {
 	case p.Line == 0:
 		return p.File.String()
 	case p.Column == 0:
-		return fmt.Sprintf("%s:%d", p.File, p.Line)
+		return p.File.String() + ":" + strconv.Itoa(int(p.Line))
 	}
-	return fmt.Sprintf("%s:%d:%d", p.File, p.Line, p.Column)
+	return p.File.String() + ":" + strconv.Itoa(int(p.Line)) + ":" + strconv.Itoa(int(p.Column))
 }
 
 func ComparePos(a, b Pos) int {

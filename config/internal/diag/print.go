@@ -115,6 +115,13 @@ func window(text string, column int) (string, int) {
 // printable replaces control characters, because text from a file is untrusted and could drive a
 // terminal.
 func printable(s string) string {
+	plain := 0
+	for plain < len(s) && ' ' <= s[plain] && s[plain] <= '~' {
+		plain++
+	}
+	if plain == len(s) {
+		return s
+	}
 	return strings.Map(func(r rune) rune {
 		if r != '\t' && (r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) || r == utf8.RuneError) {
 			return '?'

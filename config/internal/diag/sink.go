@@ -189,6 +189,9 @@ func (s *Sink) Close() Diagnostics {
 }
 
 func (s *Sink) Errorf(p Pos, code, keyword, hint, format string, args ...any) {
+	if s.Full() {
+		return
+	}
 	s.Add(Diagnostic{Severity: Error, Code: code, Pos: p, Keyword: keyword, Hint: hint,
 		Message: fmt.Sprintf(format, args...)})
 }

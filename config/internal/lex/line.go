@@ -148,6 +148,9 @@ func Definition(t string) (name, value string, multi, ok bool) {
 
 // IsRepetition reports whether text starts with ~SEQ, ~SEQx or ~LST.
 func IsRepetition(text string) bool {
+	if !strings.HasPrefix(text, "~") {
+		return false
+	}
 	word := FirstWord(text)
 	return word == "~LST" || word == "~SEQ" || word == "~SEQx"
 }

@@ -100,9 +100,10 @@ func (k *Keyword) WarnsAsDeprecated() bool {
 
 // FindObsolete returns the entry for a word in the block at path, or nil.
 func FindObsolete(path, word string) *Obsolete {
-	for _, o := range ObsoleteWords {
-		if o.Word == word && lex.HasField(o.Blocks, path) {
-			return &o
+	for i := range ObsoleteWords {
+		if ObsoleteWords[i].Word == word && lex.HasField(ObsoleteWords[i].Blocks, path) {
+			found := ObsoleteWords[i]
+			return &found
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"math/bits"
 	"slices"
 	"strings"
 )
@@ -67,22 +68,36 @@ func (s *Schema) NearestAnywhere(kw string) (name, block string, ok bool) {
 func Nearest(word string, names []string) (string, bool) {
 	best, dist := "", 1+max(1, len(word)/3)
 	lower := strings.ToLower(word)
+	truncated, letters := lower+"_", lettersOf(lower)
 	for _, n := range names[:min(len(names), maxCandidates)] {
 		if strings.HasPrefix(n, "(") || len(n) > 64 {
 			continue
 		}
-		if strings.HasPrefix(n, lower+"_") && len(n) <= len(word)+4 && dist > 0 {
+		if strings.HasPrefix(n, truncated) && len(n) <= len(word)+4 && dist > 0 {
 			best, dist = n, 0 // virtual_router is a truncated virtual_router_id, not a typo of virtual_routes
 			continue
 		}
 		if max(len(n)-len(word), len(word)-len(n)) >= dist {
 			continue
 		}
-		if d := Distance(lower, strings.ToLower(n)); d < dist {
+		// Each letter that only one of the two has takes an edit. This spares most calls of Distance.
+		name := strings.ToLower(n)
+		if has := lettersOf(name); max(bits.OnesCount64(letters&^has), bits.OnesCount64(has&^letters)) >= dist {
+			continue
+		}
+		if d := Distance(lower, name); d < dist {
 			best, dist = n, d
 		}
 	}
 	return best, best != ""
+}
+
+// lettersOf returns the set of the bytes in s. Bytes that are equal modulo 64 share a bit.
+func lettersOf(s string) (set uint64) {
+	for i := range len(s) {
+		set |= 1 << (s[i] % 64)
+	}
+	return set
 }
 
 // Distance returns the number of insertions, deletions, substitutions and swaps of adjacent letters

@@ -38,13 +38,20 @@ func (l Line) slice(i, j int) Line {
 }
 
 func (l Line) trimLeft() Line {
-	n := len(l.Text) - len(strings.TrimLeft(l.Text, lex.Blanks))
+	n := 0
+	for n < len(l.Text) && lex.IsBlank(l.Text[n]) {
+		n++
+	}
 	return l.slice(n, len(l.Text))
 }
 
 func (l Line) trim() Line {
 	l = l.trimLeft()
-	return l.slice(0, len(strings.TrimRight(l.Text, lex.Blanks)))
+	n := len(l.Text)
+	for n > 0 && lex.IsBlank(l.Text[n-1]) {
+		n--
+	}
+	return l.slice(0, n)
 }
 
 // Placeholders for the $, { and } of an undefined variable, which must not be interpreted again. They

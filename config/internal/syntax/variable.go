@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"bytes"
 	"fmt"
 	"hash/fnv"
 	"path"
@@ -91,7 +92,25 @@ const maxHead = 256
 type scan struct {
 	Line
 	i    int
-	name string
+	name string    // of the variable; empty for the line
+	def  *variable // nil for the line and for a predefined variable
+}
+
+func (s *scan) posAt(i int) diag.Pos {
+	if s.name != "" {
+		return s.Pos
+	}
+	return s.PosAt(i)
+}
+
+// expanding reports whether the value of a variable is on the stack.
+func expanding(stack []scan, def *variable, name string) bool {
+	for i := range stack {
+		if stack[i].def == def && stack[i].name == name {
+			return true
+		}
+	}
+	return false
 }
 
 // substitute replaces $NAME (before a blank, comma, closing parenthesis or the end) and
@@ -111,20 +130,25 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 		quoted bool
 		begin  int  // of the segment after the last brace
 		keep   bool // copy the rest without substitution
-		stack  = []*scan{{Line: l}}
+		stack  = append(make([]scan, 0, 4), scan{Line: l})
 	)
 	segment := func() string { // the start of the text after the last brace and its conditions
 		head := text[begin:min(len(text), begin+maxHead)]
 		return lex.SkipConditions(strings.TrimLeft(string(head), lex.Blanks))
 	}
+	inRepetition := func() bool { // segment copies, which is too slow for every variable and brace
+		head := text[begin:min(len(text), begin+maxHead)]
+		return bytes.IndexByte(head, '~') >= 0 && lex.IsRepetition(segment())
+	}
 	emit := func(s string, pos func(int) diag.Pos) {
+		text, at = slices.Grow(text, len(s)), slices.Grow(at, len(s))
 		for k := range len(s) {
 			text, at = append(text, s[k]), append(at, pos(k))
 			switch s[k] {
 			case '"':
 				quoted = !quoted
 			case '{', '}':
-				if !quoted && !lex.IsRepetition(segment()) { // braces in ~LST({A,B}, ...) start no segment
+				if !quoted && !inRepetition() { // braces in ~LST({A,B}, ...) start no segment
 					begin = len(text)
 				}
 			case '#', '!':
@@ -133,14 +157,14 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 		}
 	}
 	for len(stack) > 0 {
-		s := stack[len(stack)-1]
+		s := &stack[len(stack)-1]
 		if s.i >= len(s.Text) {
 			stack = stack[:len(stack)-1]
 			continue
 		}
 		if keep {
 			from := s.i
-			emit(s.Text[from:], func(k int) diag.Pos { return s.PosAt(from + k) })
+			emit(s.Text[from:], func(k int) diag.Pos { return s.posAt(from + k) })
 			s.i = len(s.Text)
 			continue
 		}
@@ -149,17 +173,17 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 				n = len(s.Text) - s.i
 			}
 			from := s.i
-			emit(s.Text[from:from+n], func(k int) diag.Pos { return s.PosAt(from + k) })
+			emit(s.Text[from:from+n], func(k int) diag.Pos { return s.posAt(from + k) })
 			s.i += n
 			continue
 		}
 		if _, _, _, def := lex.Definition(s.Text[s.i:]); def && segment() == "" && len(text)-begin < maxHead ||
-			lex.IsRepetition(segment()) {
+			inRepetition() {
 			keep = true
 			continue
 		}
-		pos := s.PosAt(s.i)
-		name, length, braced := r.reference(s.Line, s.i)
+		pos := s.posAt(s.i)
+		name, length, braced := r.reference(s.Text[s.i+1:], pos)
 		if length == 0 {
 			// Use a placeholder, so that later substitutions cannot turn it into a variable.
 			emit(string(literalDollar), func(int) diag.Pos { return pos })
@@ -168,25 +192,27 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 		}
 		s.i += length
 		if r.substitutions++; r.substitutions > maxSubstitutions {
-			r.sink.Errorf(pos, "expansion-too-large", "$"+name, "use fewer variables",
-				"the configuration exceeds the limit of %d variable substitutions", maxSubstitutions)
-			r.stop()
+			r.substitutedTooOften(pos, name)
 			return Line{}, false, false
 		}
-		asWritten := string(literalDollar) + name
-		if braced {
-			asWritten = string(literalDollar) + string(literalOpen) + name + string(literalClose)
+		keepAsWritten := func(open, end rune) {
+			written := name
+			if braced {
+				written = string(open) + name + string(end)
+			}
+			emit(string(literalDollar)+written, func(int) diag.Pos { return pos })
 		}
 		changed = true
-		if slices.ContainsFunc(stack, func(u *scan) bool { return u.name == name }) {
+		def := r.vars[name]
+		if expanding(stack, def, name) {
 			r.sink.Errorf(pos, "variable-loop", "$"+name, "give it a value that does not refer to itself",
 				"the variable $%s refers to itself", name)
-			emit(asWritten, func(int) diag.Pos { return pos })
+			keepAsWritten(literalOpen, literalClose)
 			continue
 		}
 		if len(stack) > maxVariableDepth {
 			r.tooDeep(pos, name)
-			emit(asWritten, func(int) diag.Pos { return pos })
+			keepAsWritten(literalOpen, literalClose)
 			continue
 		}
 		value, body, known := r.lookup(name, pos, f)
@@ -198,10 +224,11 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 		switch {
 		case !known:
 			r.undefined(pos, name, braced, quoted)
-			if braced && !quoted && r.tree == nil { // see Scan
-				asWritten = string(literalDollar) + "{" + name + "}"
+			if !quoted && r.tree == nil { // see Scan
+				keepAsWritten('{', '}')
+			} else {
+				keepAsWritten(literalOpen, literalClose)
 			}
-			emit(asWritten, func(int) diag.Pos { return pos })
 		case body != nil && !several:
 			r.sink.Errorf(pos, "multi-line-use", "$"+name, "use a variable whose value is one number",
 				"$%s has a multi-line value, which cannot be used here", name)
@@ -226,11 +253,7 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 					"the line exceeds %d bytes when $%s is expanded", MaxLine, name)
 				return Line{}, false, false
 			}
-			v := Line{Text: value, at: make([]diag.Pos, len(value))}
-			for k := range v.at {
-				v.at[k] = pos
-			}
-			stack = append(stack, &scan{Line: v, name: name})
+			stack = append(stack, scan{Line: Line{Text: value, Pos: pos}, name: name, def: def})
 		}
 	}
 	if !changed {
@@ -241,6 +264,12 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 		out.at = []diag.Pos{}
 	}
 	return out, true, true
+}
+
+func (r *reader) substitutedTooOften(at diag.Pos, name string) {
+	r.sink.Errorf(at, "expansion-too-large", "$"+name, "use fewer variables",
+		"the configuration exceeds the limit of %d variable substitutions", maxSubstitutions)
+	r.stop()
 }
 
 func (r *reader) expandedTooMuch(at diag.Pos, name string) {
@@ -255,9 +284,8 @@ func (r *reader) tooDeep(at diag.Pos, name string) {
 		"variables are nested more than %d deep at $%s", maxVariableDepth, name)
 }
 
-// reference parses a use of a variable at offset i. length is 0 if there is none.
-func (r *reader) reference(l Line, i int) (name string, length int, braced bool) {
-	t := l.Text[i+1:]
+// reference parses a use of a variable in t, the text after a $. length is 0 if there is none.
+func (r *reader) reference(t string, at diag.Pos) (name string, length int, braced bool) {
 	if strings.HasPrefix(t, "{") {
 		end := strings.IndexByte(t, '}')
 		if end < 0 {
@@ -275,7 +303,7 @@ func (r *reader) reference(l Line, i int) (name string, length int, braced bool)
 	}
 	if n < len(t) && !lex.IsBlank(t[n]) && t[n] != ',' && t[n] != ')' {
 		if r.vars[t[:n]] != nil && t[n] != '=' {
-			r.sink.Warnf(l.PosAt(i), "variable-not-expanded", "$"+t[:n], "use ${"+t[:n]+"}",
+			r.sink.Warnf(at, "variable-not-expanded", "$"+t[:n], "use ${"+t[:n]+"}",
 				"$%s is not expanded because it is followed by %q", t[:n], t[n])
 		}
 		return "", 0, false
@@ -415,7 +443,11 @@ func (r *reader) useBody(head Line, at diag.Pos, name string, body []Line, f *fr
 	file := f.fileFrame()
 	rest := &frame{file: file.file, name: file.name, body: []Line{}, parent: file, depth: depth}
 	if strings.Trim(head.Text, lex.Blanks) == "" {
-		rest.body = append(rest.body, body...)
+		if depth == 1 && r.substitutions+r.certainUses(body) > maxSubstitutions {
+			r.substitutedTooOften(at, name)
+			return false
+		}
+		rest.body = body
 	} else {
 		if len(body) > 0 {
 			head, body = head.join(body[0]), body[1:]
