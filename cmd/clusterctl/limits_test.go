@@ -14,6 +14,7 @@ import (
 
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/console"
+	"quorate/internal/testenv"
 )
 
 func writeFiles(t testing.TB, files map[string]string) {
@@ -47,52 +48,87 @@ var (
 		"snapshot restore % --address 127.0.0.1:1 --state-dir state --passphrase-file passphrase"}
 )
 
-func TestBadFilesAreRefused(t *testing.T) {
+// refusal is the message with which some command lines refuse a file.
+type refusal struct {
+	lines      []string
+	file, want string
+}
+
+// withBadFiles changes to a directory with files, and with those that all tests of bad files use.
+func withBadFiles(t *testing.T, files map[string]string) {
 	t.Chdir(t.TempDir())
-	writeFiles(t, map[string]string{"good.conf": services(1, 100, func(int) int { return 1 }),
-		"passphrase": "long enough for a backup\n", "huge": "",
-		"deep":     strings.Repeat("block {\n", 100_000),
+	writeFiles(t, files)
+	writeFiles(t, map[string]string{"good.conf": services(1, 100, func(int) int { return 1 })})
+	if err := os.Symlink("/dev/zero", "endless"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func expectRefusals(t *testing.T, cases ...refusal) {
+	in, err := os.Open("endless")
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	defer in.Close()
+	for _, c := range cases {
+		for _, line := range c.lines {
+			var out strings.Builder
+			line = strings.ReplaceAll(line, "%", c.file)
+			code := execute(t.Context(), append(strings.Fields(line), "--socket", "none"),
+				console.Streams{In: in, Out: &out, Err: &out})
+			if text := out.String(); code == 0 || !strings.Contains(text, c.want) || len(text) > 1<<20 {
+				t.Errorf("%s: exit status %d and %d bytes, want %q in:\n%.400s", line, code, len(text), c.want, text)
+			}
+		}
+	}
+}
+
+func TestBadFilesAreRefused(t *testing.T) {
+	const nginx = "user www-data;\nworker_processes auto;\nhttp {\n\tinclude mime.types;\n\tsendfile on;\n}\n"
+	withBadFiles(t, map[string]string{"passphrase": "long enough for a backup\n", "huge": "", "nginx.conf": nginx,
+		"deep": strings.Repeat("block {\n", 100_000),
+		"wide": strings.Repeat("w", 70_000) + "\n",
+	})
+	for _, err := range []error{os.Truncate("huge", 1<<32), unix.Mkfifo("pipe", 0o600)} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var waiting sync.WaitGroup // each command gives a pipe's writer a second
+	for _, line := range slices.Concat(configReaders, credentialReaders, backupReaders) {
+		waiting.Go(func() { expectRefusals(t, refusal{[]string{line}, "pipe", "is a named pipe"}) })
+	}
+	defer waiting.Wait()
+	expectRefusals(t, []refusal{
+		{configReaders, "huge", "limit of 64 MiB"},
+		{configReaders, "deep", "nested more than 32 deep"},
+		{configReaders, "wide", "the line is too long"},
+		{configReaders, "nginx.conf", "this is not a keepalived configuration"},
+		{credentialReaders, "endless", "limit of 1 MiB"},
+		{credentialReaders, "huge", "limit of 1 MiB"},
+		{[]string{"token create --secret-file %", "join --address 127.0.0.1:2 --state-dir state %"}, "-", "limit of 1 MiB"},
+		{backupReaders, "endless", "not a backup"},
+		{[]string{"lsp"}, "", "header is not terminated"},
+	}...)
+	if text, _ := os.ReadFile("nginx.conf"); string(text) != nginx {
+		t.Errorf("nginx.conf was rewritten:\n%s", text)
+	}
+}
+
+// These files are refused only after a command has worked its way up to a limit.
+func TestFilesBeyondLimitsAreRefused(t *testing.T) {
+	testenv.Heavy(t)
+	withBadFiles(t, map[string]string{
 		"repeated": "~SEQ(x,1,100000) ~SEQ(y,1,100000) word$x$y\n",
 		"long":     strings.Repeat("\n", 10_000_001),
-		"wide":     strings.Repeat("w", 70_000) + "\n",
 		"includes": "include endless\n",
 		"padded":   "block {\n" + strings.Repeat("w", 60_000) + " #\n" + strings.Repeat("w #\n", 2000) + "}\n",
 		"crowded":  "block {\n" + strings.Repeat("w\n", 1_000_001),
 		"objects":  "[" + strings.Repeat("{},", 2_000_000) + "{}]",
 	})
-	for _, err := range []error{os.Truncate("huge", 1<<32), os.Symlink("/dev/zero", "endless"), unix.Mkfifo("pipe", 0o600)} {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	refused := func(line, file, want string) {
-		in, err := os.Open("endless")
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		defer in.Close()
-		var out strings.Builder
-		line = strings.ReplaceAll(line, "%", file)
-		code := execute(t.Context(), append(strings.Fields(line), "--socket", "none"),
-			console.Streams{In: in, Out: &out, Err: &out})
-		if text := out.String(); code == 0 || !strings.Contains(text, want) || len(text) > 1<<20 {
-			t.Errorf("%s: exit status %d and %d bytes, want %q in:\n%.400s", line, code, len(text), want, text)
-		}
-	}
-	var waiting sync.WaitGroup // each command gives a pipe's writer a second
-	for _, line := range slices.Concat(configReaders, credentialReaders, backupReaders) {
-		waiting.Go(func() { refused(line, "pipe", "is a named pipe") })
-	}
-	defer waiting.Wait()
-	for _, c := range []struct {
-		lines      []string
-		file, want string
-	}{
-		{configReaders, "huge", "limit of 64 MiB"},
+	expectRefusals(t, []refusal{
 		{configReaders, "long", "limit of 10000000 lines and braces"},
-		{configReaders, "deep", "nested more than 32 deep"},
-		{configReaders, "wide", "the line is too long"},
 		{slices.DeleteFunc(slices.Clone(configReaders), func(line string) bool {
 			return strings.HasPrefix(line, "fmt") || strings.HasPrefix(line, "import")
 		}), "repeated", "more than 1000 errors"},
@@ -104,16 +140,7 @@ func TestBadFilesAreRefused(t *testing.T) {
 		{[]string{"check %"}, "crowded", "limit of 1000000 statements"},
 		{[]string{"fmt %"}, "padded", "limit of 64 MiB"},
 		{[]string{"render --from-json %"}, "objects", "limit is 2000000 objects"},
-		{credentialReaders, "endless", "limit of 1 MiB"},
-		{credentialReaders, "huge", "limit of 1 MiB"},
-		{[]string{"token create --secret-file %", "join --address 127.0.0.1:2 --state-dir state %"}, "-", "limit of 1 MiB"},
-		{backupReaders, "endless", "not a backup"},
-		{[]string{"lsp"}, "", "header is not terminated"},
-	} {
-		for _, line := range c.lines {
-			refused(line, c.file, c.want)
-		}
-	}
+	}...)
 }
 
 // Each FILE in the help is in the table above, or has a reason not to be.

@@ -50,6 +50,24 @@ func TestAddressSpaceLimit(t *testing.T) {
 	}
 }
 
+// diff refuses files that cannot fit before it parses them, so it does not reach the error in bad.conf.
+func TestDiffRefusesEarly(t *testing.T) {
+	testenv.Heavy(t)
+	t.Chdir(t.TempDir())
+	servers := tinyServers(1000)
+	var many strings.Builder
+	for port := range 1000 {
+		fmt.Fprintf(&many, "virtual_server 192.0.2.1 %d {\n%s}\n", port+1, servers)
+	}
+	writeFiles(t, map[string]string{"bad.conf": "global_defs { }\n" + strings.Repeat("block {\n", 100),
+		"large.conf": "include services\n", "services": many.String()})
+	for _, line := range []string{"clusterctl diff bad.conf large.conf", "clusterctl diff --exit-code bad.conf large.conf"} {
+		if status, stderr := underLimit(t, 2_000_000, line); status != 2 || !strings.Contains(stderr, "ulimit -v 2000000") {
+			t.Errorf("%s: exit status %d\n%.400s", line, status, stderr)
+		}
+	}
+}
+
 func tinyServers(n int) string {
 	var b strings.Builder
 	for i := range n {

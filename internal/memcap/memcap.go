@@ -78,6 +78,16 @@ func (c Cap) room() int64 {
 	return max(0, int64(c.bytes)-pages*int64(os.Getpagesize()))
 }
 
+// Room returns the live heap that this process can still add, and the error for a command that needs more.
+// A sixth of the free address space is left for garbage, as in pace. live is 0 if no limit is known.
+func Room() (live int64, over Exceeded) {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_AS, &limit); err != nil || limit.Cur == unix.RLIM_INFINITY {
+		return 0, over
+	}
+	return Cap{limit.Cur}.room() / 6 * 5, Exceeded{limit.Cur}
+}
+
 // Exceeded is the error of a command that ran out of address space.
 type Exceeded struct{ Limit uint64 }
 

@@ -62,6 +62,9 @@ ones, and 2 or more for errors. Comments and layout are ignored. Without --node,
 			if err != nil {
 				return err
 			}
+			if err := refuseTooLarge(old, now, node, exitCode); err != nil {
+				return err
+			}
 			old = old.SharingChecks()
 			now = now.Beside(old)
 			if exitCode {
