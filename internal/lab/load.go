@@ -77,7 +77,7 @@ type Summary struct {
 	FirstLost, LastLost, Recovered time.Time
 	LastError                      error
 	// Gap is the longest run of lost requests times their interval. It excludes time in which the client
-	// sent nothing, so a busy machine does not lengthen it.
+	// sent nothing, so a busy machine does not lengthen it. It is only a lower bound of an outage.
 	Gap     time.Duration
 	GapFrom time.Time
 	// Pause is the longest time between two requests, if the client skipped any.

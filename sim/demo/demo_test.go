@@ -57,7 +57,7 @@ func TestReport(t *testing.T) {
 			believed: "d2", verdict: "DEGRADED", recovered: true, pcap: "/k/lan.pcapng", logs: "/k",
 			measure: lab.Summarize([]lab.Exchange{{Sent: at(9000), Done: at(9005), Server: "rs1"},
 				{Sent: at(10100), Done: at(11100), Err: errors.New("timed out")},
-				{Sent: at(13700), Done: at(13705), Server: "rs2"}}, interval),
+				{Sent: at(13700), Done: at(13710), Server: "rs2"}}, interval),
 			moves: []move{{4 * time.Second, "d1", true}, {13600 * time.Millisecond, "d2", true}},
 			entries: []entry{{Time: began.Add(13590 * time.Millisecond), Node: "d2", Instance: "VI_1",
 				From: "BACKUP",
@@ -81,8 +81,8 @@ timeline   seconds since the fault
      +3.71  client: first successful response after the gap
 owner      d1 -> d2   (clusterctl status on d2: owner d2, DEGRADED)
 requests   3 sent, 1 lost
-gap        all requests lost for 0.05 s, starting at +0.10 s
-client     got no CPU time for 3.60 s, starting at +0.10 s; this is not counted as an outage
+gap        3.61 s from the first lost request (+0.10 s) until losses ended (+3.71 s)
+client     got no CPU time for 3.60 s, starting at +0.10 s; it measured nothing meanwhile
 held open  16 connections were open before the fault, 16 survived
 served by  rs1 1 rs2 1
 capture    /k/lan.pcapng   (tshark -r /k/lan.pcapng -Y 'vrrp || arp')
@@ -105,6 +105,33 @@ result     ok: the client was served again
 		spoil(r)
 		if err := r.write(io.Discard); err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("%v, want %q", err, text)
+		}
+	}
+}
+
+// Requests that a retransmission saves do not shorten the gap.
+func TestGapSpansAllLosses(t *testing.T) {
+	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	var requests []lab.Exchange
+	for n := range 44 {
+		sent := began.Add(time.Duration(n) * interval)
+		e := lab.Exchange{Sent: sent, Done: sent.Add(requestTimeout), Err: errors.New("timed out")}
+		switch {
+		case n == 43:
+			e.Done, e.Err = sent.Add(10*time.Millisecond), nil
+		case n%4 == 3: // so at most three requests in a row, or 0.15 s, are lost
+			e.Err = nil
+		}
+		requests = append(requests, e)
+	}
+	for want, seen := range map[string][]lab.Exchange{
+		"gap        2.16 s from the first lost request (+0.00 s) until losses ended (+2.16 s)\n": requests,
+		"gap        from the first lost request (+0.00 s) to the end of the run\n":               requests[:43],
+	} {
+		var out strings.Builder
+		_ = (&report{began: began, measure: lab.Summarize(seen, interval)}).write(&out) // TestReport has the verdicts
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("want %q in:\n%s", want, &out)
 		}
 	}
 }

@@ -100,15 +100,7 @@ func (r *report) write(w io.Writer) error {
 		fmt.Fprintf(&b, " (the kernel of %s kept answering until %s announced the VIP)", r.from, r.to)
 	}
 	b.WriteString("\n")
-	if m.Lost > 0 {
-		fmt.Fprintf(&b, "gap        all requests lost for %.2f s, starting at %+.2f s\n", m.Gap.Seconds(),
-			(m.GapFrom.Sub(r.began) - r.hit).Seconds())
-	}
-	if m.Pause > 0 {
-		fmt.Fprintf(&b, "client     got no CPU time for %.2f s, starting at %+.2f s; this is not counted "+
-			"as an outage\n",
-			m.Pause.Seconds(), (m.PauseFrom.Sub(r.began) - r.hit).Seconds())
-	}
+	r.writeGap(&b)
 	if r.held > 0 {
 		fmt.Fprintf(&b, "held open  %d connections were open before the fault, %d survived\n", r.held,
 			r.survived)
@@ -129,6 +121,26 @@ func (r *report) write(w io.Writer) error {
 		return fmt.Errorf("report: %w", err)
 	}
 	return problem
+}
+
+// writeGap prints the time from the first lost request to the recovery. Summary.Gap would understate it: a
+// request that a retransmission saves ends a run of losses, and a paused client loses fewer requests.
+func (r *report) writeGap(b *strings.Builder) {
+	m := r.measure
+	sinceFault := func(t time.Time) float64 { return (t.Sub(r.began) - r.hit).Seconds() }
+	switch {
+	case m.Lost == 0:
+	case m.Recovered.IsZero():
+		fmt.Fprintf(b, "gap        from the first lost request (%+.2f s) to the end of the run\n",
+			sinceFault(m.FirstLost))
+	default:
+		fmt.Fprintf(b, "gap        %.2f s from the first lost request (%+.2f s) until losses ended (%+.2f s)\n",
+			m.Recovered.Sub(m.FirstLost).Seconds(), sinceFault(m.FirstLost), sinceFault(m.Recovered))
+	}
+	if m.Pause > 0 {
+		fmt.Fprintf(b, "client     got no CPU time for %.2f s, starting at %+.2f s; it measured nothing meanwhile\n",
+			m.Pause.Seconds(), sinceFault(m.PauseFrom))
+	}
 }
 
 // problem says what is wrong, nil if the job was done.
