@@ -54,7 +54,7 @@ func (s *Status) checkPrimaries(reports []Report) {
 		}
 		switch {
 		case len(passing) > 1:
-			s.severalPrimaries(name, passing)
+			s.severalPrimaries(name, verdicts[name][0].Check, passing)
 		case failed == len(verdicts[name]) && complete && !ownedElsewhere(name, reports):
 			s.noPrimary(name, verdicts[name])
 		}
@@ -87,6 +87,18 @@ func ownedElsewhere(script string, reports []Report) bool {
 	return false
 }
 
+// roleHint names a command that shows the roles of a database, to be appended to a sentence. check is the kind of
+// the built-in check, or "" for a script.
+func roleHint(check string) string {
+	switch check {
+	case "REDIS_CHECK": // with Sentinel, a restarted master also calls itself one
+		return " (Sentinel: redis-cli -p 26379 info sentinel; otherwise redis-cli role on each host)"
+	case "HTTP_GET", "SSL_GET":
+		return " (Patroni: patronictl list)"
+	}
+	return ""
+}
+
 func (s *Status) noPrimary(script string, all []verdict) {
 	var reasons, parts []string
 	with := map[string][]string{} // directors, by reason
@@ -100,8 +112,8 @@ func (s *Status) noPrimary(script string, all []verdict) {
 			cmp.Or(reason, "no result yet")))
 	}
 	p := s.note(Critical, problem.NoPrimary, script, script+": NO PRIMARY: the check fails "+strings.Join(parts, " and "),
-		"this is normal for a few seconds of a switchover. If it lasts, ask the database why it has no primary "+
-			"(Patroni: patronictl list). If it has one, fix the check; for the history: clusterctl events "+
+		"this is normal for a few seconds of a switchover. If it lasts, ask the database why it has no primary"+
+			roleHint(all[0].Check)+". If it has one, fix the check; for the history: clusterctl events "+
 			shellescape.Quote(script))
 	p.Cause = Cause{Subject: script, Reasons: []problem.Reason{problem.PrimaryChanged}}
 	if s.Generation > 1 && !slices.ContainsFunc(all, func(v verdict) bool { return v.FailsSince != s.Generation }) {
@@ -112,10 +124,10 @@ func (s *Status) noPrimary(script string, all []verdict) {
 	}
 }
 
-func (s *Status) severalPrimaries(script string, passing []string) {
+func (s *Status) severalPrimaries(script, check string, passing []string) {
 	s.note(Critical, problem.SeveralPrimaries, script, fmt.Sprintf("%s: MORE THAN ONE PRIMARY: the check passes on %s",
 		script, strings.Join(passing, " and ")),
-		"ask the database which host is its primary (Patroni: patronictl list), and stop it on the others before "+
+		"ask the database which host is its primary"+roleHint(check)+", and stop it on the others before "+
 			"their data diverges. If it has only one, change the check so that it fails on a replica: clusterctl edit")
 }
 
@@ -180,6 +192,16 @@ func lastOwner(l VIPLine, cs []claim, reports []Report) (name string) {
 
 func (c claim) standsBy() bool { return c.live && c.in.Standby != "" }
 
+// checkOf returns the kind of a "primary" script's built-in check, or "".
+func (c claim) checkOf(script string) string {
+	for _, t := range c.by.Status.Trackers {
+		if t.Primary && t.Name == script {
+			return t.Check
+		}
+	}
+	return ""
+}
+
 // onlyStandbys reports an instance without an owner, for which every director that answers stands by.
 func (s *Status) onlyStandbys(l VIPLine, cs []claim, partial bool) {
 	in := cs[0].in
@@ -188,7 +210,7 @@ func (s *Status) onlyStandbys(l VIPLine, cs []claim, partial bool) {
 		names = append(names, c.node)
 	}
 	text := l.Instance + ": NO OWNER"
-	todo := "ask the database which host is its primary (Patroni: patronictl list)"
+	todo := "ask the database which host is its primary" + roleHint(cs[0].checkOf(in.Standby))
 	switch {
 	case l.LastOwner != "":
 		text += " among the reachable members (its last owner, " + l.LastOwner + ", does not answer)"

@@ -12,7 +12,8 @@ import (
 )
 
 // SwitchOver is the remedy for a VIP that only the primary may hold.
-const SwitchOver = "switch the database over (Patroni: patronictl switchover); the VIP follows"
+const SwitchOver = "switch the database over (Patroni: patronictl switchover; Redis: SENTINEL FAILOVER); " +
+	"the VIP follows"
 
 // Stay is an instance that a drain cannot move, because only the primary may hold it.
 type Stay struct {
