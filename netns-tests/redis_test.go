@@ -1,6 +1,7 @@
 package netnstests
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -9,37 +10,34 @@ import (
 	"quorate/internal/testenv"
 )
 
-const redisPrimaryConf = `vrrp_script redis {
-    REDIS_CHECK {
-    }
-    primary
-    interval 0.25
+// redisPrimaryConf returns the manual's file for Redis.
+func redisPrimaryConf(t *testing.T) string {
+	t.Helper()
+	page, err := os.ReadFile("../docs/follow-a-service.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for block := range strings.SplitSeq(string(page), "```\n") {
+		if strings.HasPrefix(block, "vrrp_script redis {") {
+			return block
+		}
+	}
+	t.Fatal("the manual has no file for Redis")
+	return ""
 }
-vrrp_instance REDIS {
-    interface eth0
-    virtual_router_id 56
-    priority 100
-    version 3
-    advert_int 0.2
-    virtual_ipaddress {
-        192.168.2.240/24
-    }
-    track_script {
-        redis
-    }
-}
-`
 
 // The replica is on d2, which would win an election between the two.
 func TestRedisPrimary(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "redis-server", "redis-cli")
 	s := &pgSite{desk: newDesk(t, "", []manual.Step{{Command: "clusterctl init"}})} // without a cluster
-	conf := s.write("redis.conf", redisPrimaryConf)
-	for host, role := range map[string]string{"d1": "", "d2": "--replicaof " + addresses["d1"] + " 6379"} {
+	conf := s.write("redis.conf", redisPrimaryConf(t))
+	startRedis := func(host, role string) {
 		s.sh(host, "trap '' HUP; setsid -f redis-server --dir /run --save '' --protected-mode no "+
 			"--repl-diskless-sync-delay 0 "+role+" </dev/null >/run/redis.log 2>&1")
 	}
+	startRedis("d1", "")
+	startRedis("d2", "--replicaof "+addresses["d1"]+" 6379")
 	s.prints("d2", "redis-cli info replication", "master_link_status:up")
 	for _, host := range []string{"d2", "d1"} {
 		s.sh(host, "cp "+conf+" /etc/keepalived/keepalived.conf && clusterd -f /etc/keepalived/keepalived.conf")
@@ -64,4 +62,13 @@ func TestRedisPrimary(t *testing.T) {
 	s.sh("d2", "printf 'multi\\nreplicaof no one\\nacl setuser default -role\\nexec\\n' | redis-cli")
 	s.prints("d2", "redis-cli role", "NOPERM")
 	serves("d2")
+
+	// The old master returns as a master, on a director with a higher priority.
+	s.sh("d1", "sed -i 's/priority 100/priority 150/' /etc/keepalived/keepalived.conf && "+
+		"kill -HUP $(cat /run/quorate/clusterd.pid)")
+	startRedis("d1", "")
+	s.prints("d1", "clusterctl status -o json | tr -d ' '", `"priority":150`)
+	s.prints("d1", "clusterctl status -o json | tr -d ' '", `"state":"BACKUP"`)
+	s.steady(2*time.Second, "d2", vip, "d1", "d2")
+	s.prints("client", "redis-cli -h "+vip.String()+" get owner", "d2")
 }
