@@ -66,10 +66,14 @@ func buildReleases(dir string) {
 		commits = append(commits, thirdRelease)
 	}
 	slices.Sort(commits)
+	var building sync.WaitGroup
+	defer building.Wait()
 	for _, commit := range slices.Compact(commits) {
-		if err := lab.BuildRelease(commit, filepath.Join(dir, commit)); err != nil {
-			_ = os.Setenv(noReleaseEnv, err.Error())
-		}
+		building.Go(func() {
+			if err := lab.BuildRelease(commit, filepath.Join(dir, commit)); err != nil {
+				_ = os.Setenv(noReleaseEnv, err.Error())
+			}
+		})
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 
 	"quorate/sim/netns"
 )
@@ -35,6 +36,9 @@ func Build(src, dir string, names ...string) error {
 	return nil
 }
 
+// unpacking is held while git runs, because two fetches of the history would fail on each other's lock.
+var unpacking sync.Mutex
+
 // BuildRelease builds clusterd and clusterctl of a commit into dir. A shallow clone first fetches the
 // rest of its history, if it can.
 func BuildRelease(commit, dir string) error {
@@ -44,7 +48,10 @@ cd "$(git rev-parse --show-toplevel)"
 git cat-file -e "$1^{commit}" || GIT_TERMINAL_PROMPT=0 timeout 60 git fetch -q --unshallow
 mkdir -p "$2"
 git archive "$1" | tar -xC "$2"`, "bash", commit, src)
-	if out, err := unpack.CombinedOutput(); err != nil {
+	unpacking.Lock()
+	out, err := unpack.CombinedOutput()
+	unpacking.Unlock()
+	if err != nil {
 		return fmt.Errorf("commit %s is not in the git history: %w: %s", commit, err, out)
 	}
 	return errors.Join(Build(src, dir, "clusterd", "clusterctl"), os.RemoveAll(src))

@@ -47,8 +47,8 @@ func saveBase(results []*result) error {
 	return os.WriteFile(basePath, text, 0o644)
 }
 
-// checkCoverage fails unless every test is among the results or has run in the last make test.
-func checkCoverage(pkgs []pkg, results []*result) error {
+// checkCoverage fails unless every test is among the results, has run in the last make test, or is long.
+func checkCoverage(pkgs []pkg, results []*result, long []longTest) error {
 	c := coverage{}
 	text, err := os.ReadFile(basePath)
 	if err == nil {
@@ -58,9 +58,10 @@ func checkCoverage(pkgs []pkg, results []*result) error {
 		return fmt.Errorf("run make test first: %w", err)
 	}
 	c.add(pkgs, results)
+	c.excuse(long)
 	if missing := c.leftOut(); len(missing) > 0 {
 		return fmt.Errorf("no tier has run these tests:\n%s", strings.Join(missing, "\n"))
 	}
-	fmt.Printf("the tiers together cover all %d tests and subtests\n", len(c))
+	fmt.Printf("the tiers together cover %d tests and subtests: all but the %d in %s\n", len(c), len(long), longPath)
 	return nil
 }

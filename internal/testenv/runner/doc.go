@@ -5,5 +5,5 @@
 // is skipped while CI=true.
 //
 // plan.go decides how each package runs, run.go starts go test and reads its output, report.go
-// prints the summary, and coverage.go checks that the tiers have left nothing out.
+// prints the summary, long.go leaves tests to the soak, and coverage.go checks that no others are left out.
 package main

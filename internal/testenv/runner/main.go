@@ -57,14 +57,20 @@ func run(patterns []string) (ok bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	results, phases, err := runJobs(jobs)
+	var long []longTest
+	if everything {
+		if long, err = readLongTests(); err != nil {
+			return false, err
+		}
+	}
+	results, phases, err := runJobs(leaveOut(jobs, long))
 	if err != nil {
 		return false, err
 	}
 	ok = report(os.Stdout, results, phases, testenv.CI())
 	switch {
 	case *complete:
-		err = checkCoverage(pkgs, results)
+		err = checkCoverage(pkgs, results, long)
 	case everything && testenv.Tier(*tierList) == testenv.Base:
 		err = saveBase(results)
 	}

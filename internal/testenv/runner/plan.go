@@ -43,6 +43,7 @@ var rules = []rule{
 	{"cmd/clusterlab/...", testenv.Cluster, shared, true},
 	{"config/...", testenv.Cluster, shared, true},
 	{"internal/compat/...", testenv.Cluster, shared, true},
+	{"internal/testenv/runner", testenv.Cluster, shared, true},
 	{"sim", testenv.Cluster, shared, true},
 	{"sim/internal/...", testenv.Cluster, shared, true},
 	{"sim/rehearsal/...", testenv.Cluster, shared, true},
@@ -146,6 +147,11 @@ func (j job) String() string {
 	return j.path
 }
 
+// exactly returns the pattern of go test for one test or subtest.
+func exactly(name string) string {
+	return "^" + strings.ReplaceAll(regexp.QuoteMeta(name), "/", "$/^") + "$"
+}
+
 func matches(pattern, path string) bool {
 	if root, ok := strings.CutSuffix(pattern, "/..."); ok {
 		return path == root || strings.HasPrefix(path, root+"/")
@@ -171,7 +177,7 @@ func plan(pkgs []pkg, budgets map[string]time.Duration) (jobs []job, unused []ti
 			top, _, _ := strings.Cut(t.name, "/")
 			if matches(t.pattern, p.path) && slices.Contains(p.tests, top) {
 				unused = slices.DeleteFunc(unused, func(u timedTest) bool { return u == t })
-				timed = append(timed, "^"+strings.ReplaceAll(regexp.QuoteMeta(t.name), "/", "$/^")+"$")
+				timed = append(timed, exactly(t.name))
 			}
 		}
 		if len(timed) > 0 {

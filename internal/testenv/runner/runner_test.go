@@ -47,6 +47,16 @@ func TestPlanIsCurrent(t *testing.T) {
 	if _, unused := plan(pkgs, nil); len(unused) > 0 {
 		t.Errorf("timedTests lists tests that do not exist: %v", unused)
 	}
+	long, err := readLongTests()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range long {
+		top, _, _ := strings.Cut(l.name, "/")
+		if !slices.ContainsFunc(pkgs, func(p pkg) bool { return p.path == l.path && slices.Contains(p.tests, top) }) {
+			t.Errorf("%s lists %v, which does not exist", longPath, l)
+		}
+	}
 	text, err := os.ReadFile(budgetPath)
 	if err != nil {
 		t.Fatal(err)
