@@ -114,8 +114,8 @@ func (a *Access) unusable(err error) error {
 		why += "; the etcd user needs the readwrite permission for the prefix " + a.Prefix
 	}
 	if issuer := a.foreignIssuer(); issuer != "" && !answered {
-		why += fmt.Sprintf("; the client certificate was issued by %q, not by the CA of --etcd-ca: check that etcd's "+
-			"--trusted-ca-file has that issuer", issuer)
+		why += fmt.Sprintf("; the client certificate was issued by %q, not by the CA of --etcd-ca: check --etcd-ca, "+
+			"and that etcd's --trusted-ca-file has that issuer", issuer)
 	}
 	return fmt.Errorf("etcd at %s cannot be used: %s", strings.Join(a.Endpoints, ", "), why)
 }

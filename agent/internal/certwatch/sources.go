@@ -29,14 +29,15 @@ func New(self *local.Self, store *localstore.Manager, recipients func() *config.
 		if st, removed := store.State(); removed {
 			return nil
 		} else if st != nil {
-			etcd = etcdSources(self, storage.EtcdOf(st), localstore.LastMigration(st).Number > 0)
+			etcd = etcdSources(self, storage.EtcdOf(st), localstore.LastMigration(st).Number)
 		}
 		return slices.Concat(etcd, dashboardSources(self), notificationSources(self, recipients(), nil))
 	}}
 }
 
 // etcdSources are the stored client certificate, and each endpoint. Only clusterctl migrate renews what is stored.
-func etcdSources(self *local.Self, a *storage.EtcdAccess, migrated bool) (list []source) {
+// The first migration may be the one to etcd, so only a second one suggests that a program renews the certificate.
+func etcdSources(self *local.Self, a *storage.EtcdAccess, migrations int) (list []source) {
 	if a == nil {
 		return nil
 	}
@@ -67,7 +68,7 @@ func etcdSources(self *local.Self, a *storage.EtcdAccess, migrated bool) (list [
 		return nil
 	}
 	return append(list, source{id: "etcd client", read: func(context.Context) ([]certexpiry.Chain, error) {
-		return []certexpiry.Chain{{Name: "etcd client certificate", Manual: !migrated, Effect: effect,
+		return []certexpiry.Chain{{Name: "etcd client certificate", Manual: migrations < 2, Effect: effect,
 			Certificates: certexpiry.ClientChain(certexpiry.ParsePEM([]byte(a.Cert))),
 			Remedy:       "install a new one (one director is enough): " + a.RenewCommand()}}, nil
 	}})

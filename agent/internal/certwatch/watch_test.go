@@ -86,7 +86,7 @@ func TestEtcdServerAndCA(t *testing.T) {
 	r.serving.Store(r.issue("e1", ca, 40*day))
 	e1, e2 := r.https(), r.https()
 	a := &storage.EtcdAccess{Endpoints: []string{e1.URL}, CA: string(certtest.PEM(t, unused)) + string(certtest.PEM(t, ca))}
-	r.sources = func() []source { return etcdSources(r.self, a, false) }
+	r.sources = func() []source { return etcdSources(r.self, a, 0) }
 	server := "certificate of etcd at " + e1.Listener.Addr().String()
 	r.expect(0)
 	r.expect(11*day, server+`: "e1" expires on`)
@@ -108,7 +108,7 @@ func TestRenewedInTime(t *testing.T) {
 	ca := r.issue("ca", nil, 200*day)
 	server := r.https()
 	a := &storage.EtcdAccess{Endpoints: []string{server.URL}, CA: string(certtest.PEM(t, ca))}
-	r.sources = func() []source { return etcdSources(r.self, a, false) }
+	r.sources = func() []source { return etcdSources(r.self, a, 0) }
 	for at := time.Duration(0); at < 3*time.Hour; at += time.Minute {
 		if at%(40*time.Minute) == 0 {
 			r.serving.Store(certtest.Issue(t, "e1", ca, r.start.Add(at-time.Second), r.start.Add(at+time.Hour)))
@@ -117,6 +117,18 @@ func TestRenewedInTime(t *testing.T) {
 	}
 	server.Close()
 	r.expect(day) // nothing is known about the present certificate
+}
+
+// Nothing renews the certificate that came with the migration to etcd, however short its life.
+func TestClientCertificateOfMigration(t *testing.T) {
+	r := newRig(t)
+	ca := r.issue("ca", nil, 200*day)
+	r.serving.Store(r.issue("e1", ca, 200*day))
+	client := certtest.Issue(t, "client", ca, r.start.Add(-time.Hour), r.start.Add(5*day))
+	a := &storage.EtcdAccess{Endpoints: []string{r.https().URL}, CA: string(certtest.PEM(t, ca)),
+		Cert: string(certtest.PEM(t, client))}
+	r.sources = func() []source { return etcdSources(r.self, a, 1) }
+	r.expect(0, `etcd client certificate: "client" expires on`)
 }
 
 func TestDashboard(t *testing.T) {
