@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -172,8 +174,7 @@ func (s *replica[M]) take(ctx context.Context, kv *mvccpb.KeyValue) error {
 	if err != nil {
 		return wrong("cannot verify log entry %d of this cluster's data: %w", s.At.Index+1, err).
 			todo("another etcd client wrote this entry: check who has write access to %s. If nothing was "+
-				"written after it, you can remove it with etcdctl del %s",
-				s.access.Prefix, key)
+				"written after it, you can remove it with: %s", s.access.Prefix, deleteCommand(kv))
 	}
 	if len(body) > 0 && kind(body[0]) == kindParts {
 		if body, err = s.wholeEntry(ctx, body[1:]); err != nil {
@@ -182,6 +183,14 @@ func (s *replica[M]) take(ctx context.Context, kv *mvccpb.KeyValue) error {
 	}
 	return s.apply(ctx, position{s.At.Index + 1, link(s.At.Chain, kv.GetValue()), kv.GetModRevision()},
 		len(kv.GetValue())+len(body), body)
+}
+
+// deleteCommand returns a command that deletes only this revision of a key. The next real entry gets the same key, and
+// a director goes on showing the command until it has read the log again.
+func deleteCommand(kv *mvccpb.KeyValue) string {
+	key := strconv.Quote(string(kv.GetKey()))
+	return shellescape.QuoteCommand([]string{"printf", `%s\n`, fmt.Sprintf(`mod(%s) = "%d"`, key, kv.GetModRevision()), "",
+		"del " + key, "", ""}) + " | etcdctl txn"
 }
 
 func (s *replica[M]) wholeEntry(ctx context.Context, where []byte) ([]byte, error) {
