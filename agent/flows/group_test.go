@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -185,6 +186,22 @@ func entries(from, n int) (b []byte) {
 	return b
 }
 
+// awaitVoters waits until the group survives the loss of any one director. Before that, a new group may begin without
+// the last entries. A director then reads them from its kernel, which this lab lacks.
+func (l *lab) awaitVoters() {
+	l.Helper()
+	poll.Eventually(l, "no director is a learner", func() error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for name, g := range l.groups {
+			if st, _ := g.Status(); slices.ContainsFunc(st.Members, func(m cluster.Member) bool { return m.Learner }) {
+				return fmt.Errorf("%s has %+v", name, st.Members)
+			}
+		}
+		return nil
+	})
+}
+
 // whole waits until all directors work together, have n connections, and have said so.
 func (l *lab) whole(n int) {
 	l.Helper()
@@ -224,6 +241,7 @@ func TestGroup(t *testing.T) {
 	}
 	restart("d3")
 	l.whole(300)
+	l.awaitVoters()
 	l.tell("d3", 300, 100)
 	for _, d := range []string{"d1", "d2", "d3"} { // one of them leads
 		restart(d)
