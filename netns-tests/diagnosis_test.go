@@ -25,10 +25,7 @@ type health struct {
 	VIPs     []struct {
 		Instance, Owner, Because string
 		Cause                    cause
-		Next                     []struct {
-			Node, State, Unfit string
-			Fitness            struct{ Verdict, Reason string }
-		}
+		Next                     []struct{ Node, State, Unfit string }
 	}
 }
 

@@ -25,8 +25,10 @@ func (w *world) etcd(hosts ...string) (endpoints string) {
 	}
 	dir := w.dir
 	if os.Getenv(guestEnv) != "" { // which has no room in memory
-		dir = fmt.Sprintf("/tmp/etcd-%s-%d", filepath.Base(w.dir), os.Getpid()) // the same after a restart
-		w.check(os.MkdirAll(dir, 0o700))
+		var err error
+		if dir, err = os.MkdirTemp("/tmp", "etcd"); err != nil {
+			w.Fatal(err)
+		}
 		w.Cleanup(func() { _ = os.RemoveAll(dir) })
 	}
 	for i, h := range hosts {

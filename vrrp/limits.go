@@ -1,7 +1,6 @@
 package vrrp
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"time"
@@ -32,23 +31,16 @@ func (i *Instance) setNoPreempt(why string) {
 		return
 	}
 	b := &i.backup
-	protected := cmp.Or(b.spared, b.forgiven)
-	if why == "" && i.state == Backup && protected.IsValid() && protected == i.master && !i.cfg.NoPreempt &&
-		!i.goodEnough(i.masterPrio) && !b.zeroFrom.IsValid() && b.shortened.For == 0 {
+	if why == "" && i.Waits() != "" && !i.cfg.NoPreempt && !i.goodEnough(i.masterPrio) &&
+		!b.zeroFrom.IsValid() && b.shortened.For == 0 {
 		// Preempt when plain VRRP would have, or now if that instant has passed.
-		b.lowerFrom, b.lowerPrio, b.lowerSeen, b.heard = protected, i.masterPrio, b.heard, b.sparedFrom
+		b.lowerFrom, b.lowerPrio, b.lowerSeen, b.heard = b.spared, i.masterPrio, b.heard, b.sparedFrom
 		b.downBase = max(b.sparedFrom, i.now-i.masterDown(i.masterInt))
 		i.rearmDown()
 	}
-	if why == "" || i.limits.NoPreempt == "" { // another reason continues the same wait
-		b.spared, b.forgiven = netip.Addr{}, netip.Addr{}
-	}
-	i.limits.NoPreempt = why
+	i.limits.NoPreempt, b.spared = why, netip.Addr{}
 	if i.state == Backup && why != "" {
-		discarded, from := b.lowerFrom, b.downBase
-		if i.reconsider(); discarded.IsValid() && !b.lowerFrom.IsValid() {
-			b.forgiven, b.sparedFrom = discarded, from
-		}
+		i.reconsider()
 		i.rearmDown()
 	}
 }
@@ -64,9 +56,7 @@ func (i *Instance) spares(src netip.Addr) bool {
 		return false
 	}
 	if b := &i.backup; b.spared != src {
-		if b.spared = src; b.forgiven != src {
-			b.sparedFrom = b.downBase
-		}
+		b.spared, b.sparedFrom = src, b.downBase
 		i.push(Note{Kind: NoteWaits, Src: src,
 			Detail: fmt.Sprintf("this director has priority %[1]d, but %[3]v (priority %[2]d) stays owner "+
 				"for now: %[4]s",

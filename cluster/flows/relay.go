@@ -54,7 +54,6 @@ type Relay struct {
 	rest       *address   // for what belongs to none
 	unsettled  []*address // those that are to be claimed or released
 	arrived    time.Duration
-	progressAt time.Duration // the log last took a proposal, or nothing was waiting
 	early      []earlyReport // oldest first
 	active     active
 	all        tally
@@ -176,9 +175,7 @@ func (r *Relay) Here(vip netip.Addr) bool {
 // Step takes one input at an instant after 0. t is the table as it is now, which must not change
 // before Ready has returned. When there is another one, the one before does not change any more.
 func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
-	if r.now = now; r.all.total() == 0 && r.asked == nil {
-		r.progressAt = now
-	}
+	r.now = now
 	if t == nil {
 		t = r.t
 	}
@@ -242,15 +239,13 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		}
 		r.audit.hasten(now)
 	case Counted:
-		if r.audit.take(ev); r.sink.verifyBy != 0 {
-			r.sink.verifyBy = now + verifyPatience
-		}
+		r.audit.take(ev)
 	case Injected:
 		r.sink.injected(r.now, ev.Seq)
 	case Answered:
 		r.answered(ev)
 	case Current:
-		r.sink.question, r.sink.goal, r.sink.verifyBy = ev.ID, t.rev, 0
+		r.sink.question, r.sink.goal = ev.ID, t.rev
 	}
 	if _, is := ev.(Host); is || replaced || t.claimed != r.owners {
 		r.lookUpOwners(replaced)

@@ -28,7 +28,6 @@ func (a *Announcer) decide(r *route) {
 	if a.stopped {
 		r.State, r.Announced = Leaving, false
 	}
-	a.yieldLocal(r)
 	if r.State != was.State {
 		r.SinceAt = a.now
 	}
@@ -153,8 +152,6 @@ func (a *Announcer) state(r *route, h Health) State {
 		return Starting
 	case a.drained:
 		return Drained
-	case a.reproving(r):
-		return Starting
 	}
 	return Active
 }

@@ -36,7 +36,6 @@ type Service struct {
 	place   atomic.Pointer[flows.Place] // the last one opened, or nil
 
 	surplus surplus
-	fitness lastFitness
 
 	asking    sync.Mutex // keeps the questions in order
 	questions questions

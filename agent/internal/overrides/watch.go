@@ -8,7 +8,6 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
-	"quorate/internal/forecast"
 	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/host/generations"
@@ -79,7 +78,7 @@ func keptInstances(st *api.NodeStatus) (names []string) {
 		return nil
 	}
 	for _, in := range st.Instances {
-		if in.State == "MASTER" && forecast.Keeps(in) {
+		if in.State == "MASTER" && in.Lowered == "" && in.Priority >= in.Base {
 			names = append(names, in.Name)
 		}
 	}

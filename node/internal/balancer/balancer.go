@@ -34,7 +34,6 @@ type Services struct {
 	connSync  connSync
 	tracking  tracking
 	routing   routing
-	survey    survey
 	view      view
 }
 
@@ -123,7 +122,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.setLocalVIPs(ev.Addrs)
 		s.routing.step(announce.Owned{VIPs: ev.Addrs})
 	case event.Uplinks:
-		s.setUplinks(ev.List)
+		s.pools.uplinks.update(now, ev.List)
 	case event.Shared:
 		s.otherDaemon = ev.With
 	case event.KeepalivedBalances:
@@ -139,7 +138,6 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 func (s *Services) settle(now time.Duration) {
 	s.checks.tick()
 	s.pools.tick()
-	s.endGrace()
 	s.table.Tick(now, len(s.pools.changed) > 0)
 	s.checks.publish()
 	s.routing.update(s.table, &s.checks.peers)
@@ -148,9 +146,8 @@ func (s *Services) settle(now time.Duration) {
 		s.connSync.update(&s.out, s.table, s.checks.peers.members.Names, s.services)
 	}
 	s.plan()
-	s.updateFitness()
 	if s.table.Known() {
-		s.hashOrder.reorder(&s.out, s.services, &s.vips, &s.pools.uplinks)
+		s.hashOrder.reorder(&s.out, s.services, &s.vips)
 	}
 }
 
@@ -177,8 +174,6 @@ func (s *Services) Deadline() (next time.Duration, found bool) {
 		consider(v.pool.Deadline(s.out.now))
 	}
 	consider(s.table.Deadline())
-	consider(s.pools.uplinks.graceEnd, s.pools.uplinks.graceEnd != 0)
-	consider(s.nextSurvey())
 	consider(s.routing.machine.Deadline())
 	consider(s.routing.surveyAt, s.routing.stale)
 	consider(s.hashOrder.next, s.hashOrder.pending && s.table.Known())
@@ -196,7 +191,7 @@ func (s *Services) plan() {
 	}
 	want := make(ipvs.Table, 0, len(list))
 	for _, v := range list {
-		want = v.appendEntries(want, s.out.now, &s.vips, &s.pools.uplinks)
+		want = v.appendEntries(want, s.out.now, &s.vips)
 	}
 	want = slices.DeleteFunc(want, func(e ipvs.Entry) bool { return s.joined.left[e.Service.Key] })
 	s.hashOrder.mark(list)

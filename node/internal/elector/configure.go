@@ -26,8 +26,7 @@ func (e *Elector) configure(c event.Configure) {
 	e.configureStatic(c.Config)
 	e.fenceChanged()
 	e.masters.invalidate()
-	names, vmacs := keepVMACs(c.Config, slices.Concat(e.host.vmacs, e.recovered.VMACs))
-	e.recovered.VMACs = nil
+	names, vmacs := nameVMACs(c.Config)
 	removed := e.configureInstances(c.Config, names, clustered)
 	e.configureGroups(c.Config)
 	e.updateSettings()

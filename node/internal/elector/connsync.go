@@ -15,27 +15,18 @@ import (
 type initialSync struct {
 	enabled bool // the directors share connections, as far as is known
 	pending bool
-	since   time.Duration // when pending began
-	asked   uint64        // the last AskCaught; answers to earlier ones are out of date
-	// until is the end of the waits that are bounded, counted from the first preemption that was prevented; 0 before
-	// that. It is kept for syncAgainAfter, so that a flapping sync group does not prolong the wait.
-	until   time.Duration
-	expired bool // the instances have been told that until has passed
-	again   bool // an instance has left FAULT or a stall, or has begun to outrank its owner
+	asked   uint64 // the last AskCaught; answers to earlier ones are out of date
+	// until is the end of the wait, counted from the first preemption that it prevented; 0 before that.
+	// It is kept for syncAgainAfter, so that a flapping sync group does not prolong the wait.
+	until time.Duration
+	again bool // an instance has left FAULT or a stall, so this host may have missed connections
 }
 
 const syncAgainAfter = time.Minute
 
-func (s *initialSync) deadline() (time.Duration, bool) { return s.until, s.until != 0 && !s.expired }
+func (s *initialSync) deadline() (time.Duration, bool) { return s.until, s.pending && s.until != 0 }
 
-// beginWait starts the bounded wait, unless it has begun.
-func (s *initialSync) beginWait(now, wait time.Duration) {
-	if s.until == 0 {
-		s.until, s.expired = now+wait, false
-	}
-}
-
-// syncWait returns flows_wait, or 0 if the file turns connection sync off.
+// syncWait returns the longest wait.
 func (e *Elector) syncWait() time.Duration {
 	c := e.cluster()
 	if e.generations.Running != nil && !c.Shares() {
@@ -44,56 +35,48 @@ func (e *Elector) syncWait() time.Duration {
 	return c.SyncWait()
 }
 
-func (e *Elector) anyWaits() bool {
-	return slices.ContainsFunc(e.instances, func(i *instance) bool { return i.m.Waits() != "" })
-}
-
 func (e *Elector) beginSync() {
 	s := &e.sync
-	if (s.again || e.now >= s.until+syncAgainAfter) && !e.anyWaits() {
+	waiting := slices.ContainsFunc(e.instances, func(i *instance) bool { return i.m.Waits() != "" })
+	if s.again && !waiting || s.until != 0 && e.now >= s.until+syncAgainAfter {
 		s.until = 0
 	}
 	s.again = false
 	if !s.enabled || e.syncWait() == 0 {
 		return
 	}
-	if !s.pending {
-		s.pending, s.since = true, e.now
-		e.fitnessChanges++
-	}
-	s.asked = max(s.asked+1, uint64(e.now)) // a previous worker may have asked too
+	s.pending, s.asked = true, max(s.asked+1, uint64(e.now)) // a previous worker may have asked too
 	e.emit(event.AskCaught{ID: s.asked})
 	e.constrainAll()
 }
 
 func (e *Elector) syncDone(ev event.Caught) {
-	s := &e.sync
-	answered := s.pending && (ev.Off || ev.ID == s.asked)
-	if !answered && (!ev.Off || !s.enabled) {
-		return
+	e.sync.enabled = e.sync.enabled && !ev.Off
+	if e.sync.pending && (ev.Off || ev.ID == e.sync.asked) {
+		e.sync.pending = false
+		e.constrainAll()
 	}
-	s.enabled, s.pending = s.enabled && !ev.Off, false
-	e.fitnessChanges++
-	e.constrainAll()
 }
 
 func (e *Elector) syncTimedOut() {
-	e.sync.expired = true
 	for _, i := range e.instances {
-		if why := i.m.Waits(); why != "" && i.decide(e, nil).Constrain.Limits.NoPreempt == "" {
+		if i.m.Waits() != "" {
 			e.causes.Timer(e.now)
 			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPWaits, Warn: true, Detail: fmt.Sprintf(
-				"stopped waiting after %v, although %s; this director may now preempt, and clients may lose "+
-					"connections", e.cluster().SyncWait(), why)})
+				"stopped waiting for the initial connection sync after %v; this director may now preempt, "+
+					"and clients may lose connections", e.syncWait())})
 		}
 	}
+	e.sync.pending = false
 	e.constrainAll()
 }
 
 // beginWait records that the instance would have preempted by now.
 func (i *instance) beginWait(e *Elector) {
 	i.own.waitsSince = e.now
-	e.sync.beginWait(e.now, e.cluster().SyncWait())
+	if s := &e.sync; s.pending && s.until == 0 {
+		s.until = e.now + e.syncWait()
+	}
 }
 
 // waits is the condition that an owner of lower priority keeps the VIPs for now.

@@ -40,7 +40,6 @@ type instance struct {
 	peers   *peers.Instance
 	own     ownership
 	known   knownOwner
-	rival   rival
 
 	start startup
 	host  instanceHost

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/fitness"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
 	"quorate/vrrp"
@@ -93,42 +92,15 @@ func (in *Input) lease() (forbid string, until time.Duration) {
 
 // noPreempt returns why a worse master keeps the VIP for now.
 func (in *Input) noPreempt() string {
-	switch answer := fitness.Judge(&in.Contest.Own, in.Contest.Owner); {
+	switch {
 	case in.Director.CrashLoop: // it would lose the VIP again at the next crash
 		return "this director's vrrp worker crashed repeatedly"
-	case in.Contest.protectsOwner(answer):
-		return "this director " + answer.String()
+	case in.Director.SyncPending: // the master's connections would break
+		return "this director has not finished its initial connection sync"
 	case in.Settings.KeptBy != "": // clients would lose the effect of those changes
 		return in.Settings.KeptBy + " has local changes that this director lacks"
 	}
 	return ""
-}
-
-// protectsOwner reports whether the owner keeps the VIP because this director is not known to be as fit. Only the
-// owner's own word that it is healthy can make that last.
-func (c *Contest) protectsOwner(a fitness.Answer) bool {
-	switch {
-	case a.Verdict == fitness.Fit, c.Weakened:
-		return false
-	case c.Owner == nil: // it may be failing, which is worse than a minor fault here
-		minor := a.Reason == fitness.CheckFails || a.Reason == fitness.LacksServer
-		return !c.WaitOver && (!minor || c.unsynced())
-	case fitness.OwnerFails(c.Owner, &c.Own):
-		return false
-	case a.AboutConnections() && (c.Bounded || c.Owner.Sync == fitness.SyncOff):
-		return !c.WaitOver
-	}
-	return true
-}
-
-func (c *Contest) unsynced() bool {
-	return c.Own.Sync != fitness.SyncOff && c.Own.Sync != fitness.Confirmed
-}
-
-// lackedConnections reports whether this director may have lacked connections some time ago. A doubt that began
-// later is an effect of the owner's silence: a pair then loses the quorum of its connection sync.
-func (in *Input) lackedConnections(ago time.Duration) bool {
-	return in.Contest.Own.Sync == fitness.Unconfirmed && in.Director.UnconfirmedSince <= in.Now-ago
 }
 
 // override selects a drain, or else the latest failover, or else the takeover from an unreachable
@@ -207,7 +179,7 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		switch {
 		case !fast:
 		case f.For > 0 && in.Director.PushStaged: // the instance may already have another master
-		case f.For > 0 && in.Settings.Auto && in.lackedConnections(f.For): // the move would not be harmless
+		case f.For > 0 && in.Settings.Auto && in.Director.SyncPending: // the move would not be harmless
 		default:
 			return vrrp.ShortenTimer{Master: f.Master, For: f.For, Skew: in.Settings.DeadInterval * 2 / 5,
 				Late: f.Late, Priority: in.boost(drained)}

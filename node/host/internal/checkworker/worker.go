@@ -53,7 +53,6 @@ type worker struct {
 	sync       *syncpipe.Manager // nil without a cluster
 	vips       vips
 	path       dataPath
-	fitness    fitnessReport
 	bgp        bgp
 	checkpoint node.RememberServices
 	unsaved    bool // checkpoint is newer than its file
@@ -221,8 +220,5 @@ func (w *worker) Housekeep() {
 	w.saveCheckpoint()
 	w.vips.findMissing()
 	w.watchDataPath()
-	if w.fitness.sent == nil {
-		w.tellFitness()
-	}
 	w.housekeepBGP()
 }
