@@ -152,6 +152,7 @@ func (s *combinedSite) losePower(*rand.Rand) {
 		outage = leaseDown
 	case clustered(s.combination) && s.has(lvsVIP) && !s.has(withNotify, withNopreempt):
 		outage = fastDown
+		(&farm{world: s.world}).shared(0, s.running()...) // a condition of fast takeover
 	}
 	p := promise{outage: outage, to: anyOther, only: s.usedBy(d), lasts: true}
 	s.judge.step("cut the power of "+d, p.because("host-down", d), func() { s.powerOff(d) })

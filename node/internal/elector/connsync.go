@@ -15,7 +15,8 @@ import (
 type initialSync struct {
 	enabled bool // the directors share connections, as far as is known
 	pending bool
-	asked   uint64 // the last AskCaught; answers to earlier ones are out of date
+	since   time.Duration // when pending began
+	asked   uint64        // the last AskCaught; answers to earlier ones are out of date
 	// until is the end of the wait, counted from the first preemption that it prevented; 0 before that.
 	// It is kept for syncAgainAfter, so that a flapping sync group does not prolong the wait.
 	until time.Duration
@@ -44,6 +45,9 @@ func (e *Elector) beginSync() {
 	s.again = false
 	if !s.enabled || e.syncWait() == 0 {
 		return
+	}
+	if !s.pending {
+		s.since = e.now
 	}
 	s.pending, s.asked = true, max(s.asked+1, uint64(e.now)) // a previous worker may have asked too
 	e.emit(event.AskCaught{ID: s.asked})

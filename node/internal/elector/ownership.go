@@ -89,7 +89,7 @@ func (i *instance) input(e *Elector) policy.Input {
 		Settings: i.own.settings,
 		Router: policy.Router{State: i.m.State(), Priority: i.m.Priority(), HasMaster: i.m.Master().IsValid(),
 			MasterPriority: i.m.MasterPriority()},
-		Director: policy.Director{CrashLoop: e.crashLoop.on, SyncPending: e.sync.pending,
+		Director: policy.Director{CrashLoop: e.crashLoop.on, SyncPending: e.sync.pending, PendingSince: e.sync.since,
 			PushStaged: e.generations.Staged != nil},
 		Lease:       i.leaseState(e),
 		Tracks:      i.own.tracks,

@@ -62,6 +62,8 @@ type Director struct {
 	CrashLoop   bool // the vrrp worker crashed repeatedly a short time ago
 	SyncPending bool // the kernel may lack connections that other directors have
 	PushStaged  bool // other members may already run the next generation
+	// PendingSince is when SyncPending last began.
+	PendingSince time.Duration
 }
 
 // Lease is what is known of the instance's lease.

@@ -103,6 +103,12 @@ func (in *Input) noPreempt() string {
 	return ""
 }
 
+// lackedConnections reports whether this director may have lacked connections some time ago. A doubt that began
+// later is an effect of the owner's silence: a pair then loses the quorum of its connection sync.
+func (in *Input) lackedConnections(ago time.Duration) bool {
+	return in.Director.SyncPending && in.Director.PendingSince <= in.Now-ago
+}
+
 // override selects a drain, or else the latest failover, or else the takeover from an unreachable
 // master. The last two apply to a whole sync group.
 func (in *Input) override() *event.VIPOrder {
@@ -179,7 +185,7 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		switch {
 		case !fast:
 		case f.For > 0 && in.Director.PushStaged: // the instance may already have another master
-		case f.For > 0 && in.Settings.Auto && in.Director.SyncPending: // the move would not be harmless
+		case f.For > 0 && in.Settings.Auto && in.lackedConnections(f.For): // the move would not be harmless
 		default:
 			return vrrp.ShortenTimer{Master: f.Master, For: f.For, Skew: in.Settings.DeadInterval * 2 / 5,
 				Late: f.Late, Priority: in.boost(drained)}

@@ -33,6 +33,7 @@ func standalone(in *Input)   { in.Settings.Members = 0 }
 func grouped(in *Input)      { in.Settings.Group = []string{"A", "B"} }
 func crashLoop(in *Input)    { in.Director.CrashLoop = true }
 func syncPending(in *Input)  { in.Director.SyncPending = true }
+func newDoubt(in *Input)     { in.Director.PendingSince = now }
 func keptByPeer(in *Input)   { in.Settings.KeptBy = "d2" }
 func pushStaged(in *Input)   { in.Director.PushStaged = true }
 func boosted(in *Input)      { in.Boost = 151 }
@@ -208,6 +209,7 @@ func TestPrecedence(t *testing.T) {
 		{"foreign peer over silence", []fact{silent, foreignPeer}, ""},
 		{"staged push over silence", []fact{silent, pushStaged}, ""},
 		{"initial sync over silence", []fact{silent, syncPending}, unsynced},
+		{"silence over a doubt that it has caused", []fact{silent, syncPending, newDoubt}, unsynced + "; shorten: boost 151"},
 		{"explicit dead_interval over initial sync", []fact{silent, syncPending, explicitFast}, unsynced + "; shorten: boost 0"},
 		{"end of silence over initial sync", []fact{answersPing, syncPending}, unsynced + "; restore timer"},
 		{"end of silence over staged push", []fact{answersPing, pushStaged}, "restore timer"},
