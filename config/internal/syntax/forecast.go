@@ -23,7 +23,9 @@ func (f forecast) uses(body []Line, depth int) (n int, exact bool) {
 		name, isUse := strings.CutPrefix(l.Text, "$")
 		v := f.vars[strings.TrimSuffix(strings.TrimPrefix(name, "{"), "}")]
 		wellFormed := isUse && strings.HasPrefix(name, "{") == strings.HasSuffix(name, "}")
-		if !wellFormed || v == nil || v.body == nil || depth == maxVariableDepth || n > maxSubstitutions {
+		usesBody := wellFormed && v != nil && v.body != nil
+		atLimit := depth == maxVariableDepth || n > maxSubstitutions
+		if !usesBody || atLimit {
 			return n, false
 		}
 		inner, known := f.known[v]

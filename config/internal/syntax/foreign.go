@@ -138,8 +138,9 @@ func mostlyForeign(sample []string, keywords *schema.Schema) bool {
 		code = lex.SkipConditions(code)
 		first, rest := lex.CutWord(code)
 		second, _ := lex.CutWord(rest)
+		startsWithValue := strings.HasPrefix(code, "$") || strings.HasPrefix(code, `"`)
 		switch {
-		case code == "" || code[0] == '$' || code[0] == '"' || isDirective(code) || lex.IsForeignComment(code):
+		case code == "", startsWithValue, isDirective(code), lex.IsForeignComment(code): // neither for nor against
 		case isKeyword(leadingKeyword(code)) || address().MatchString(first):
 			own++
 		case strings.HasSuffix(code, ";") || strings.HasSuffix(first, ":") || !mayBeStatement(code):
