@@ -27,6 +27,10 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 		return
 	case vrrp && m.Kind == supervisor.KindHello:
 		s.leases.Begun()
+		s.connsync.RepeatFitness()
+	case !vrrp && m.Fitness != nil:
+		s.connsync.SetFitness(*m.Fitness)
+		return
 	case !vrrp && m.Flows != nil:
 		if m.Flows.Heard != nil {
 			s.cfg.Procs.Busy()

@@ -33,6 +33,10 @@ type Flows struct {
 	// connections the kernel has than the table.
 	Stalled bool `json:"stalled,omitempty"`
 	AtRisk  int  `json:"at_risk,omitempty"`
+	// Paused says why its connections have not reached the shared table for some seconds, and PausedTodo what to do.
+	// AtRisk counts them.
+	Paused     string `json:"paused,omitempty"`
+	PausedTodo string `json:"paused_todo,omitempty"`
 	// Audit compares its kernel's counters with the table. Older releases leave it out.
 	Audit *flows.AuditState `json:"audit,omitempty"`
 	// Serves says that it has a VIP. Directors that cannot flush leave it out.

@@ -51,10 +51,13 @@ type SyncNode struct {
 	Dropped map[string]uint64 `json:"dropped,omitempty"` // connections that were not passed on, by the reason
 	// Scan is set while its kernel may have connections that the others lack.
 	Scan *flows.ScanState `json:"scan,omitempty"`
-	// Stalled, AtRisk and Audit are as in Flows.
+	// Paused, Stalled, AtRisk and Audit are as in Flows.
+	Paused  string            `json:"paused,omitempty"`
 	Stalled bool              `json:"stalled,omitempty"`
 	AtRisk  int               `json:"at_risk,omitempty"`
 	Audit   *flows.AuditState `json:"audit,omitempty"`
+	// Absent is a real server that the owner has connections to, but that is not in this kernel's table.
+	Absent netip.Addr `json:"absent,omitzero"`
 	// Unconfirmed says, in the answer to MeasureSync, that a marker did not get from an owner's kernel to this
 	// one in time, or from this one to the table.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
@@ -118,7 +121,7 @@ func MergeFlows(answers []Answer[Flows]) Sync {
 		f := a.Got
 		out.Nodes = append(out.Nodes, SyncNode{Node: a.Node, Off: f.Off, Joined: f.Joined, Caught: f.Caught,
 			Again: f.Rev > 0 && f.Injected == 0, Conns: f.Conns, Lacks: max(0, f.Rev-f.Injected),
-			Dropped: f.Dropped, Scan: f.Scan, Stalled: f.Stalled, AtRisk: f.AtRisk, Audit: f.Audit})
+			Dropped: f.Dropped, Scan: f.Scan, Paused: f.Paused, Stalled: f.Stalled, AtRisk: f.AtRisk, Audit: f.Audit})
 		if f.Off == "" {
 			sharing = append(sharing, a)
 		}
@@ -148,10 +151,14 @@ func MergeFlows(answers []Answer[Flows]) Sync {
 			Same: []string{}, Differ: []string{}}
 		owner := sharing[best[addr]].Got
 		for _, a := range sharing {
+			absent := a.Got.absent(owner, addr)
 			switch same, known := sameTable(owner, a.Got, addr); {
+			case a.Node != line.Owner && line.Owner != "" && absent.IsValid():
+				line.Differ = append(line.Differ, a.Node)
+				out.Nodes[slices.IndexFunc(out.Nodes, func(n SyncNode) bool { return n.Node == a.Node })].Absent = absent
 			case a.Node != line.Owner && a.Got.Audit != nil && a.Got.Audit.Lacks(addr):
 				line.Differ = append(line.Differ, a.Node)
-			case same && a.Node != line.Owner && line.Owner != "" && (owner.Scan != nil || owner.Stalled):
+			case same && a.Node != line.Owner && line.Owner != "" && (owner.Scan != nil || owner.Stalled || owner.Paused != ""):
 				// The tables are equal, but the owner's kernel may have more.
 			case same:
 				line.Same = append(line.Same, a.Node)
@@ -170,6 +177,19 @@ func MergeFlows(answers []Answer[Flows]) Sync {
 		out.VIPs = append(out.VIPs[1:], out.VIPs[0])
 	}
 	return out
+}
+
+// absent returns a real server of a VIP whose connections this kernel cannot hold, although the owner's does.
+func (f Flows) absent(owner Flows, vip netip.Addr) netip.Addr {
+	if f.Audit == nil || owner.Audit == nil {
+		return netip.Addr{}
+	}
+	for _, p := range f.Audit.Unknown {
+		if p.VIP == vip && !slices.Contains(owner.Audit.Unknown, p) {
+			return p.Server
+		}
+	}
+	return netip.Addr{}
 }
 
 func (f Flows) vip(a netip.Addr) (FlowsVIP, bool) {

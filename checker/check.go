@@ -150,6 +150,13 @@ func (c *Check) Ready() []Action {
 // more is.
 func (c *Check) Deadline() (time.Duration, bool) { return c.next, c.phase == waiting }
 
+// Hasten moves the next attempt forward to an instant, if the check is waiting for a later one.
+func (c *Check) Hasten(to time.Duration) {
+	if c.phase == waiting {
+		c.next = min(c.next, to)
+	}
+}
+
 // String returns the state, for example "up, probing, 2 failed".
 func (c *Check) String() string {
 	s := "down"

@@ -42,6 +42,7 @@ var siteActions = []siteAction{
 	{"member", clustered, (*combinedSite).addAndRemoveMember},
 	{"rekey", clustered, (*combinedSite).rekey},
 	{"power-loss", elects, (*combinedSite).losePower},
+	{"cable-loss", elects, (*combinedSite).loseCable},
 	{"service-death", elects, (*combinedSite).loseService},
 	{"total-outage", everySite, (*combinedSite).loseEverything},
 	{"server-death", combination.needsIPVS, (*combinedSite).loseServer},
@@ -146,17 +147,32 @@ func (s *combinedSite) reboot(*rand.Rand) {
 }
 
 func (s *combinedSite) losePower(*rand.Rand) {
-	d, outage := s.owner(), vrrpDown
+	d := s.owner()
+	p := promise{outage: s.takeoverTime(), to: anyOther, only: s.usedBy(d), lasts: true}
+	s.judge.step("cut the power of "+d, p.because("host-down", d), func() { s.powerOff(d) })
+	s.powerOn(d)
+}
+
+// loseCable has the owner's cable out for longer than its checks take.
+func (s *combinedSite) loseCable(*rand.Rand) {
+	const checksFail = 12 * time.Second // delay_loop, and two attempts that time out
+	d := s.owner()
+	p := promise{outage: s.takeoverTime(), to: anyOther, only: s.usedBy(d), lasts: true, watch: checksFail}
+	s.judge.step("pull the cable of "+d, p.because("link-down", d), func() { s.check(s.lab.Host(d).Link(false)) })
+	s.judge.step("plug in the cable of "+d, s.failback().because("link-up", d), func() { s.check(s.lab.Host(d).Link(true)) })
+}
+
+// takeoverTime returns how long the VIPs may be out when the owner's host goes silent.
+func (s *combinedSite) takeoverTime() time.Duration {
+	outage := vrrpDown
 	switch {
 	case s.has(withLeases):
 		outage = leaseDown
 	case clustered(s.combination) && s.has(lvsVIP) && !s.has(withNotify, withNopreempt):
 		outage = fastDown
-		(&farm{world: s.world}).shared(0, s.running()...) // a condition of fast takeover
+		s.judge.await("the backups have confirmed their connections", s.judge.allFit) // a condition of fast takeover
 	}
-	p := promise{outage: outage, to: anyOther, only: s.usedBy(d), lasts: true}
-	s.judge.step("cut the power of "+d, p.because("host-down", d), func() { s.powerOff(d) })
-	s.powerOn(d)
+	return outage
 }
 
 // switchOver moves the primary. Its successor leaves FAULT, and then waits for adverts like any backup.

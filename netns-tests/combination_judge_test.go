@@ -238,6 +238,18 @@ func (j *siteJudge) healthy() error {
 	return nil
 }
 
+// allFit asks whether every backup would serve as well as its owner.
+func (j *siteJudge) allFit() error {
+	for _, v := range j.health(j.operator()).VIPs {
+		for _, c := range v.Next {
+			if c.Fitness.Verdict != "fit" {
+				return fmt.Errorf("%s: %+v", v.Instance, c)
+			}
+		}
+	}
+	return nil
+}
+
 // onlyLacksNftables reports whether the only problems are that leases cannot be enforced, on a guest's kernel
 // without nftables. That fault never ends, so DEGRADED is the right verdict.
 func (j *siteJudge) onlyLacksNftables(h health) bool {

@@ -25,7 +25,10 @@ type health struct {
 	VIPs     []struct {
 		Instance, Owner, Because string
 		Cause                    cause
-		Next                     []struct{ Node, State, Unfit string }
+		Next                     []struct {
+			Node, State, Unfit string
+			Fitness            struct{ Verdict, Reason string }
+		}
 	}
 }
 

@@ -25,10 +25,8 @@ func (w *world) etcd(hosts ...string) (endpoints string) {
 	}
 	dir := w.dir
 	if os.Getenv(guestEnv) != "" { // which has no room in memory
-		var err error
-		if dir, err = os.MkdirTemp("/tmp", "etcd"); err != nil {
-			w.Fatal(err)
-		}
+		dir = fmt.Sprintf("/tmp/etcd-%s-%d", filepath.Base(w.dir), os.Getpid()) // the same after a restart
+		w.check(os.MkdirAll(dir, 0o700))
 		w.Cleanup(func() { _ = os.RemoveAll(dir) })
 	}
 	for i, h := range hosts {

@@ -418,6 +418,7 @@ type (
 	AskOwner       = event.AskOwner
 	Answered       = event.Answered
 	OwnerSilent    = event.OwnerSilent
+	Fitness        = event.Fitness
 	CatchUp        = event.CatchUp
 	Caught         = event.Caught
 	AskCaught      = event.AskCaught

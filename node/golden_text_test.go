@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -114,6 +115,16 @@ func (d *director) text(a Action) []string {
 			out = append(out, fmt.Sprintf("follow BFD session %s: %v", b.Name, b.Neighbor.V))
 		}
 		return append(out, fmt.Sprintf("follow %d in all", len(out)))
+	case Fitness:
+		var out []string
+		for _, name := range slices.Sorted(maps.Keys(a.Instances)) {
+			f := a.Instances[name]
+			out = append(out, fmt.Sprintf("fitness of %s: cannot reach %v, cannot serve %v", name, f.Servers.List, f.Services.List))
+		}
+		if out == nil {
+			return []string{"fitness: no faults"}
+		}
+		return out
 	case TellReached:
 		var out []string
 		for _, r := range a.Services {

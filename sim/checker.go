@@ -149,14 +149,12 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 		if d.sharing != nil {
 			d.sharing.feed(flows.Programmed{VIPs: a.VIPs})
 		}
-	case node.TuneIPVS:
-		if a.KeepConnections {
-			break
+	case node.Fitness:
+		if d.ours {
+			d.feed(a)
 		}
-		d.k.SetTimeouts(a.Timeouts)
-		d.k.SetSloppyTCP(slices.ContainsFunc(a.Sysctls, func(s node.Sysctl) bool {
-			return s.Name == "net.ipv4.vs.sloppy_tcp" && s.Want == "1"
-		}))
+	case node.TuneIPVS:
+		d.tune(a)
 	case node.RoutingAction:
 		d.actRouting(a.Action)
 	case node.TableBarrier:
@@ -201,6 +199,25 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 		d.w.log.Report(d.Name, a.Entry)
 	default:
 		d.notSimulated(fmt.Sprintf("%T", a), "")
+	}
+}
+
+// tune applies the kernel-wide settings. keepalived leaves the sysctls alone.
+func (d *daemon) tune(a node.TuneIPVS) {
+	if a.KeepConnections {
+		d.k.KeepConnections()
+		return
+	}
+	d.k.SetTimeouts(a.Timeouts)
+	if !d.ours {
+		return
+	}
+	values := map[string]string{}
+	for _, s := range a.Sysctls {
+		values[s.Name] = s.Want
+	}
+	for _, setting := range d.k.SetIPVSSysctls(values) {
+		d.notSimulated("net.ipv4.vs."+setting, "")
 	}
 }
 

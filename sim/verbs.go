@@ -353,13 +353,13 @@ func (b backend) Move(c scenario.Move) error {
 	var err error
 	switch {
 	case c.Instance != "" && c.Undo:
-		next, _, err = d.Failback(c.Instance)
+		next, w.forecast, err = d.Failback(c.Instance)
 	case c.Instance != "":
-		next, _, err = d.Failover(c.Instance, o)
+		next, w.forecast, err = d.Failover(c.Instance, o)
 	case c.Undo:
-		next, _, err = d.Undrain(c.Node)
+		next, w.forecast, err = d.Undrain(c.Node)
 	default:
-		next, _, err = d.Drain(o, false)
+		next, w.forecast, err = d.Drain(o, false)
 	}
 	var no *directors.Refusal
 	if errors.As(err, &no) {
@@ -368,14 +368,30 @@ func (b backend) Move(c scenario.Move) error {
 		}
 		return fmt.Errorf("%s (%s)", no.Why, no.Todo)
 	}
-	w.orders = next
+	for _, o := range next {
+		if !o.Until.IsZero() {
+			w.after(time.Duration(o.Until.UnixNano())-w.Now(), func() { w.expire(o) })
+		}
+	}
+	w.setOrders(next)
+	return nil
+}
+
+// expire ends an override at its time.
+func (w *World) expire(o node.VIPOrder) {
+	if slices.ContainsFunc(w.orders, o.Same) {
+		w.setOrders(slices.DeleteFunc(slices.Clone(w.orders), o.Same))
+	}
+}
+
+func (w *World) setOrders(list []node.VIPOrder) {
+	w.orders = list
 	for _, h := range w.hosts {
 		if h.d.ours {
 			h.d.feed(w.ordersFor(h.d))
 			h.d.tellDrain()
 		}
 	}
-	return nil
 }
 
 // ordersFor are those about one director, which are on its disk.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/node"
+	"quorate/node/directors"
 	"quorate/sim/internal/invariant"
 	"quorate/sim/internal/journal"
 	"quorate/sim/internal/kernel"
@@ -65,8 +66,9 @@ type World struct {
 	reads   int            // that were answered after a put
 	seen    map[string]int // situations for Coverage
 	// spread is within which time members activate what a push of that id has brought.
-	spread map[string]time.Duration
-	orders []node.VIPOrder // that count, see Move
+	spread   map[string]time.Duration
+	orders   []node.VIPOrder  // that count, see Move
+	forecast []directors.Move // of the last Move
 	// activations and faults are recorded for comparisons with plain VRRP, see baseline.go.
 	activations []activation
 	faults      []neverworse.Fault

@@ -22,6 +22,9 @@ type backupState struct {
 
 	spared     netip.Addr    // if valid, the MASTER that Limits.NoPreempt protects
 	sparedFrom time.Duration // downBase at its first protected advert
+	// forgiven, if valid, is the MASTER whose discarded advert began to count when Limits.NoPreempt was set. It becomes
+	// spared with its next advert.
+	forgiven netip.Addr
 
 	evidence    string        // of the ExtendTimer or YieldTo that stands in for adverts
 	unheard     bool          // an ExtendTimer has shown that the adverts of this MASTER do not arrive

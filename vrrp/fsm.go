@@ -167,7 +167,7 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	case good || !i.pending.ordered() && (i.cfg.NoPreempt || i.preemptDelayed() || i.spares(src)):
 		if good {
 			i.backup.preemptAt.clear()
-			i.backup.spared = netip.Addr{}
+			i.backup.spared, i.backup.forgiven = netip.Addr{}, netip.Addr{}
 		}
 		i.learn(src)
 		i.pending.on, i.backup.evidence, i.backup.unheard = false, "", false

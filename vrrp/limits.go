@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"time"
@@ -31,16 +32,23 @@ func (i *Instance) setNoPreempt(why string) {
 		return
 	}
 	b := &i.backup
-	if why == "" && i.Waits() != "" && !i.cfg.NoPreempt && !i.goodEnough(i.masterPrio) &&
-		!b.zeroFrom.IsValid() && b.shortened.For == 0 {
+	protected := cmp.Or(b.spared, b.forgiven)
+	if why == "" && i.state == Backup && protected.IsValid() && protected == i.master && !i.cfg.NoPreempt &&
+		!i.goodEnough(i.masterPrio) && !b.zeroFrom.IsValid() && b.shortened.For == 0 {
 		// Preempt when plain VRRP would have, or now if that instant has passed.
-		b.lowerFrom, b.lowerPrio, b.lowerSeen, b.heard = b.spared, i.masterPrio, b.heard, b.sparedFrom
+		b.lowerFrom, b.lowerPrio, b.lowerSeen, b.heard = protected, i.masterPrio, b.heard, b.sparedFrom
 		b.downBase = max(b.sparedFrom, i.now-i.masterDown(i.masterInt))
 		i.rearmDown()
 	}
-	i.limits.NoPreempt, b.spared = why, netip.Addr{}
+	if why == "" || i.limits.NoPreempt == "" { // another reason continues the same wait
+		b.spared, b.forgiven = netip.Addr{}, netip.Addr{}
+	}
+	i.limits.NoPreempt = why
 	if i.state == Backup && why != "" {
-		i.reconsider()
+		discarded, from := b.lowerFrom, b.downBase
+		if i.reconsider(); discarded.IsValid() && !b.lowerFrom.IsValid() {
+			b.forgiven, b.sparedFrom = discarded, from
+		}
 		i.rearmDown()
 	}
 }
@@ -56,7 +64,9 @@ func (i *Instance) spares(src netip.Addr) bool {
 		return false
 	}
 	if b := &i.backup; b.spared != src {
-		b.spared, b.sparedFrom = src, b.downBase
+		if b.spared = src; b.forgiven != src {
+			b.sparedFrom = b.downBase
+		}
 		i.push(Note{Kind: NoteWaits, Src: src,
 			Detail: fmt.Sprintf("this director has priority %[1]d, but %[3]v (priority %[2]d) stays owner "+
 				"for now: %[4]s",

@@ -47,6 +47,7 @@ type Sharing struct {
 	events []flows.Event
 	heard  uint64 // Seq of the last one
 	kernel map[string]uint64
+	failed error // of the last proposal
 
 	flushes, flushed uint64        // the last Flush, and the last that is done
 	flushNews        chan struct{} // closed when flushed changes
@@ -203,7 +204,7 @@ func (s *Sharing) share(ctx context.Context) {
 			case flows.Propose:
 				log.Propose(a.Entry, func(result any, err error) {
 					s.mu.Lock()
-					s.events = append(s.events, flows.Answered{ID: a.ID, Result: result, Err: err})
+					s.events, s.failed = append(s.events, flows.Answered{ID: a.ID, Result: result, Err: err}), err
 					s.mu.Unlock()
 					s.nudge()
 				})

@@ -1,17 +1,20 @@
 package flows
 
 import (
+	"errors"
 	"maps"
 	"net/netip"
 
 	"quorate/api"
+	"quorate/cluster"
 	"quorate/cluster/flows"
+	"quorate/node/host/clock"
 )
 
 // Status is what this director knows.
 func (s *Sharing) Status() api.Flows {
 	s.mu.Lock()
-	log, relay := s.log, s.relay
+	log, relay, failed := s.log, s.relay, s.failed
 	st := api.Flows{Off: s.off, Caught: s.caught, Dropped: map[string]uint64{}}
 	maps.Copy(st.Dropped, s.kernel)
 	s.mu.Unlock()
@@ -29,6 +32,9 @@ func (s *Sharing) Status() api.Flows {
 		st.Waiting = relay.Waiting(netip.Addr{})
 		st.Serves, st.Displaced = relay.Serves(), t.Displaced()
 		st.Stalled, st.Audit = relay.Stalled(), new(relay.Audit())
+		if relay.Paused(clock.Instant()) {
+			st.Paused, st.PausedTodo = whyPaused(st.Joined, failed)
+		}
 		if state, scanning := relay.Scanning(); scanning {
 			st.Scan = &state
 		}
@@ -40,6 +46,20 @@ func (s *Sharing) Status() api.Flows {
 		drops(st.Dropped, relay.Drops(), t.Full())
 	})
 	return st
+}
+
+// whyPaused explains why the log takes no connections. failed is the error of the last proposal, if it had one.
+func whyPaused(joined bool, failed error) (why, todo string) {
+	store, explained := errors.AsType[*cluster.StoreError](failed)
+	switch {
+	case !joined:
+		return "the shared table has no quorum", ""
+	case explained:
+		return store.Reason, store.Todo
+	case failed != nil:
+		return failed.Error(), ""
+	}
+	return "the shared table does not accept them", ""
 }
 
 // Established counts the open connections in the table.

@@ -7,7 +7,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"quorate/api"
+	"quorate/internal/forecast"
 	"quorate/internal/problem"
 	"quorate/node"
 )
@@ -61,29 +61,25 @@ func (c claim) isSpare() bool { return c.isFit() && (c.in.Order == nil || !c.in.
 func whyItStays(owner claim, cs []claim) string {
 	why := "no other director has a higher priority"
 	for _, c := range cs {
-		switch {
-		case !c.live || c.in.State != "BACKUP" || c.in.Priority <= owner.in.Priority:
-		case c.in.Preempt:
+		if !c.live {
+			continue
+		}
+		switch forecast.Preempts(c.by.director(), owner.by.director(), c.in.Name) {
+		case forecast.None:
 			return ""
-		default:
+		case forecast.NoPreempt:
 			why = "the instance has nopreempt"
+		case forecast.Tolerates:
+			why = "its priority is not below preempt_below"
+		case forecast.LessFit:
+			why = c.node + " " + forecast.Fitness(c.by.director(), owner.by.director(), c.in.Name).String()
+		case forecast.NotBackup, forecast.Outranked, forecast.LocalOwner:
 		}
 	}
 	return why
 }
 
-// failingCheck returns a script, process or service whose failure costs the instance something. A file or an
-// interface with a weight often expresses only a preference.
-func failingCheck(st *api.NodeStatus, in node.InstanceStatus) node.TrackerStatus {
-	for _, t := range st.Trackers {
-		if slices.Contains(in.Failing, t.Name) && t.Health == "bad" && t.Kind != "file" && t.Kind != "bfd" {
-			return t
-		}
-	}
-	return node.TrackerStatus{}
-}
-
-func (c claim) failingCheck() node.TrackerStatus { return failingCheck(c.by.Status, c.in) }
+func (c claim) failingCheck() node.TrackerStatus { return c.by.director().FailedCheck(c.in) }
 
 // blame gives p the cause and the remedy of a director's fault or lowered priority.
 func (s *Status) blame(p *Problem, c claim, cs []claim) {
@@ -132,33 +128,24 @@ func (s *Status) markUnfit(reports []Report) {
 			}
 		}
 	}
+	directors := map[string]forecast.Director{}
 	for _, r := range reports {
-		if r.Status == nil {
-			continue
-		}
-		for _, in := range r.Status.Instances { // a weighted check leaves the instance in BACKUP
-			if k := [2]string{r.Member.Name, in.Name}; in.State == "BACKUP" && failingCheck(r.Status, in).Name != "" {
-				unfit[k] = cmp.Or(unfit[k], problem.Lowered)
-			}
-		}
+		directors[r.Member.Name] = r.director()
 	}
-	of := func(director, instance string) Code {
+	barred := func(director, instance string) Code {
 		return cmp.Or(unfit[[2]string{director}], unfit[[2]string{director, instance}])
 	}
-	for _, l := range s.VIPs {
-		for k, c := range l.Next {
-			if c.State == "BACKUP" {
-				l.Next[k].Unfit = of(c.Node, l.Instance)
-			}
+	for k := range s.VIPs {
+		l := &s.VIPs[k]
+		if k == 0 || s.VIPs[k-1].Instance != l.Instance { // the lines of an instance share Next
+			rankCandidates(l, directors, func(director string) Code { return barred(director, l.Instance) })
 		}
-		slices.SortStableFunc(l.Next, func(a, b Candidate) int {
-			return api.CompareBool(a.State != "BACKUP" || a.Unfit != "", b.State != "BACKUP" || b.Unfit != "")
-		})
 	}
 	for k := range s.Nodes {
 		n := &s.Nodes[k]
 		if n.State == "ready" && len(n.Instances) > 0 && !slices.ContainsFunc(n.Instances, func(in node.InstanceStatus) bool {
-			return of(n.Name, in.Name) == "" &&
+			failsCheck := in.State == "BACKUP" && directors[n.Name].FailedCheck(in).Name != ""
+			return barred(n.Name, in.Name) == "" && !failsCheck &&
 				(in.State != "FAULT" || in.Standby != "" || in.Reason != "sync-group" || n.Masters+n.Backups > 0)
 		}) {
 			n.State, n.Error = "impaired", "it cannot serve any VIP"

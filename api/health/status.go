@@ -11,6 +11,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/fitness"
 	"quorate/internal/problem"
 	"quorate/node"
 )
@@ -127,13 +128,15 @@ type VIPLine struct {
 	denies string // the member at the address Heard, which says that it is not the owner
 }
 
-// Candidate is a director that could own a VIP, in the order in which they would.
+// Candidate is a director that could own a VIP, in the order in which a drain would choose them.
 type Candidate struct {
 	Node  string `json:"node"`
 	State string `json:"state"`
 	// Unfit is the problem that would keep a BACKUP from serving the VIP.
 	Unfit    Code `json:"unfit,omitempty"`
 	Priority int  `json:"priority"`
+	// Fitness compares a BACKUP with the owner.
+	Fitness fitness.Answer `json:"fitness,omitzero"`
 	// Standby says that it is in FAULT only because of a primary script.
 	Standby bool `json:"standby,omitempty"`
 }

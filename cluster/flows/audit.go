@@ -13,6 +13,10 @@ import (
 // audit compares the kernel's connection counters with the table, one page of real servers at a time. An
 // owner whose kernel has more than the table scans it. A backup whose kernel has fewer injects the table
 // again. The counters cover established TCP and SCTP connections and persistence templates.
+//
+// The invariant: once the kernel has been given the whole table, it counts for each pool at least the rows that other
+// directors reported, less those that changed after the counters were read. A pool that satisfies it is complete. One
+// that does not has entries missing, unless the kernel cannot count there: such a pool is unknown, never complete.
 type audit struct {
 	id      uint64 // of the last Count
 	waiting bool   // for its answer
@@ -29,6 +33,7 @@ type audit struct {
 	pools            map[connsync.Pool]*poolAudit
 	excluded         connsync.Excluded
 	round            uint64 // completed ones
+	missing          int    // in all pools
 	repairAt, repair time.Duration
 }
 
@@ -47,9 +52,15 @@ type AuditState struct {
 	// Lacking lists the first pools with missing entries, if those are known.
 	Lacking  []connsync.Pool   `json:"lacking,omitempty"`
 	Excluded connsync.Excluded `json:"excluded,omitzero"`
+	// LastingVIPs are the first VIPs with Lasting connections; a lost template breaks none. The zero address stands for
+	// firewall marks and for more VIPs.
+	LastingVIPs []netip.Addr `json:"lasting_vips,omitempty"`
+	// Unknown lists the first pools whose entries the kernel cannot hold, because their real server is not in its table.
+	// They are lost in a failover unless the owner lacks that server too.
+	Unknown []connsync.Pool `json:"unknown,omitempty"`
 }
 
-// maxLacking bounds AuditState.Lacking.
+// maxLacking bounds the lists of AuditState.
 const maxLacking = 16
 
 // Lacks reports whether the kernel may lack entries of a VIP. The zero address stands for firewall marks.
@@ -60,10 +71,12 @@ func (s AuditState) Lacks(vip netip.Addr) bool {
 
 // poolAudit is what earlier rounds found for a Pool.
 type poolAudit struct {
-	round   uint64
-	kernel  int
-	missing int
-	repairs int // since it was last complete
+	round     uint64
+	kernel    int
+	missing   int
+	templates int  // among the missing
+	repairs   int  // since it was last complete
+	unknown   bool // see AuditState.Unknown
 
 	explained    int           // a surplus that a scan has already looked into
 	surplusSince time.Duration // 0: there is no other
@@ -112,8 +125,20 @@ func (r *Relay) Audit() AuditState {
 		}
 		if s.Missing += p.missing; p.repairs > 1 {
 			s.Lasting += p.missing
+			if p.missing > p.templates {
+				s.LastingVIPs = append(s.LastingVIPs, pool.VIP)
+			}
+		}
+		if p.unknown {
+			s.Unknown = append(s.Unknown, pool)
 		}
 	}
+	slices.SortFunc(s.LastingVIPs, netip.Addr.Compare)
+	if s.LastingVIPs = slices.Compact(s.LastingVIPs); len(s.LastingVIPs) > maxLacking {
+		s.LastingVIPs = []netip.Addr{{}}
+	}
+	slices.SortFunc(s.Unknown, connsync.Pool.Compare)
+	s.Unknown = s.Unknown[:min(len(s.Unknown), maxLacking)]
 	slices.SortFunc(s.Lacking, connsync.Pool.Compare)
 	s.Lacking = s.Lacking[:min(len(s.Lacking), maxLacking)]
 	return s
@@ -244,8 +269,11 @@ func (r *Relay) judgePage() {
 			a.pools[c.Pool] = p
 		}
 		p.round, p.kernel = a.round, c.Active+c.Templates
+		p.unknown = c.Absent && c.all[0]+c.all[1] > 0
 		r.judgeSurplus(c, p, slack+r.all.total(), entries <= cheapScan)
+		a.missing -= p.missing
 		repaired = a.settled && r.judgeCopies(c, p, slack, marked[c.Server]) || repaired
+		a.missing += p.missing
 	}
 	pause := pagePause
 	if !a.hurry {
@@ -269,6 +297,7 @@ func (r *Relay) endRound() {
 	for pool, p := range a.pools {
 		if p.round != a.round { // it has left the configuration
 			delete(a.pools, pool)
+			a.missing -= p.missing
 		} else if p.missing > 0 {
 			complete = false
 		}
@@ -281,8 +310,8 @@ func (r *Relay) endRound() {
 
 // judgeCopies reports whether it has started a repair.
 func (r *Relay) judgeCopies(c *census, p *poolAudit, slack int, elsewhere [2]int) (repairs bool) {
-	templates := max(0, c.expected(1)-c.Templates-slack-elsewhere[1])
-	if p.missing = max(0, c.expected(0)-c.Active-slack-elsewhere[0]) + templates; c.Partial || p.missing == 0 {
+	p.templates = max(0, c.expected(1)-c.Templates-slack-elsewhere[1])
+	if p.missing = max(0, c.expected(0)-c.Active-slack-elsewhere[0]) + p.templates; c.Partial || p.missing == 0 {
 		p.missing, p.repairs = 0, 0
 		return false
 	}
@@ -295,7 +324,7 @@ func (r *Relay) judgeCopies(c *census, p *poolAudit, slack int, elsewhere [2]int
 		r.sink.again(true)
 	}
 	// An injection does not move an existing template to another server.
-	if p.repairs++; p.repairs > 1 && templates > 0 && r.sink.next != nil {
+	if p.repairs++; p.repairs > 1 && p.templates > 0 && r.sink.next != nil {
 		r.sink.next.reroute(c.Server)
 	}
 	return true

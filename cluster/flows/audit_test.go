@@ -19,7 +19,7 @@ func (d *director) count(c Count) {
 		}
 		out := Counted{ID: c.ID, Page: connsync.Page{Of: len(d.pools)}}
 		for _, p := range d.pools {
-			n := connsync.PoolCount{Pool: p, Active: d.halfOpen}
+			n := connsync.PoolCount{Pool: p, Active: d.halfOpen, Absent: p == d.absent, Partial: p == d.absent}
 			for key := range d.kernel {
 				k, has := d.has(key)
 				switch e := entry(d, k); {
@@ -155,5 +155,53 @@ func TestStalledKernel(t *testing.T) {
 	d1.mute = false
 	if w.run(3 * time.Second); d1.relay.Stalled() || len(d2.kernel) != 50 {
 		t.Errorf("stalled is %v, and the backup has %d of 50 connections", d1.relay.Stalled(), len(d2.kernel))
+	}
+}
+
+// The kernel drops the connections of a real server that leaves its table.
+func TestAbsentServerIsUnknown(t *testing.T) {
+	w, _, d2 := auditedPair(t)
+	d2.absent = w.pools[slices.IndexFunc(w.pools, func(p connsync.Pool) bool { return p.Server != otherServer.Addr() })]
+	w.run(30 * time.Second)
+	if s := d2.relay.Audit(); !slices.Equal(s.Unknown, []connsync.Pool{d2.absent}) {
+		t.Errorf("%v is absent: %+v", d2.absent, s)
+	}
+	d2.absent = connsync.Pool{}
+	if w.run(30 * time.Second); len(d2.relay.Audit().Unknown) > 0 {
+		t.Errorf("it is back: %+v", d2.relay.Audit())
+	}
+}
+
+// A director is complete by its kernel's counters, and not by what it has injected.
+func TestCompleteNeedsTheCounters(t *testing.T) {
+	w, _, d2 := auditedPair(t)
+	lost := slices.Sorted(maps.Keys(d2.kernel))[:7]
+	d2.refuses = func(key string) bool { return slices.Contains(lost, key) }
+	for _, key := range lost {
+		delete(d2.kernel, key)
+	}
+	d2.step(Current{ID: 5})
+	if w.run(20 * time.Second); d2.complete != 0 {
+		t.Error("it is complete without seven connections")
+	}
+	d2.refuses = nil
+	if w.run(2 * time.Minute); d2.complete != 5 {
+		t.Errorf("it is not complete: %+v", d2.relay.Audit())
+	}
+}
+
+func TestPaused(t *testing.T) {
+	w, d1, _ := auditedPair(t)
+	d1.cut()
+	if w.run(time.Second); d1.relay.Paused(w.now) {
+		t.Error("it is paused at once")
+	}
+	d1.says(unmarked(many(2000, 10, 1))...)
+	if w.run(2 * pausedAfter); !d1.relay.Paused(w.now) {
+		t.Error("connections wait, but it is not paused")
+	}
+	d1.join()
+	if w.run(pausedAfter); d1.relay.Paused(w.now) {
+		t.Error("it is still paused")
 	}
 }

@@ -20,8 +20,8 @@
 //
 // Relay is one director's part: a machine between its kernel and the log. It decides what to
 // propose, what to leave out when there is too much, what to give to the kernel, and when this
-// director knows as much as the others. Until then VRRP takes no address from a living owner, for a
-// bounded time; it waits for nothing else of this.
+// director knows as much as the others. Until then it is not fit to take an address from a living
+// owner (package internal/fitness).
 //
 //	r.Step(now, table, event)    from the kernel, the log, the host
 //	for _, a := range r.Ready()  Propose, Inject, Scan, Count, Probe, Flushed, Behind, Caught, Complete

@@ -54,6 +54,7 @@ type Relay struct {
 	rest       *address   // for what belongs to none
 	unsettled  []*address // those that are to be claimed or released
 	arrived    time.Duration
+	progressAt time.Duration // the log last took a proposal, or nothing was waiting
 	early      []earlyReport // oldest first
 	active     active
 	all        tally
@@ -175,7 +176,9 @@ func (r *Relay) Here(vip netip.Addr) bool {
 // Step takes one input at an instant after 0. t is the table as it is now, which must not change
 // before Ready has returned. When there is another one, the one before does not change any more.
 func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
-	r.now = now
+	if r.now = now; r.all.total() == 0 && r.asked == nil {
+		r.progressAt = now
+	}
 	if t == nil {
 		t = r.t
 	}
@@ -239,13 +242,15 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		}
 		r.audit.hasten(now)
 	case Counted:
-		r.audit.take(ev)
+		if r.audit.take(ev); r.sink.verifyBy != 0 {
+			r.sink.verifyBy = now + verifyPatience
+		}
 	case Injected:
 		r.sink.injected(r.now, ev.Seq)
 	case Answered:
 		r.answered(ev)
 	case Current:
-		r.sink.question, r.sink.goal = ev.ID, t.rev
+		r.sink.question, r.sink.goal, r.sink.verifyBy = ev.ID, t.rev, 0
 	}
 	if _, is := ev.(Host); is || replaced || t.claimed != r.owners {
 		r.lookUpOwners(replaced)

@@ -1,6 +1,7 @@
 package flows
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
@@ -27,7 +28,9 @@ func (r *Relay) Ready() []Action {
 		r.actions = append(r.actions, Behind{})
 	}
 	more := r.inject()
+	r.answerQuestion()
 	more = r.advanceAudit() || more
+	r.answerQuestion() // a round may have ended
 	r.startScan()
 	r.advanceFlush()
 	r.active.observe(r.now, &r.sink)
@@ -164,7 +167,9 @@ func (r *Relay) answered(ev Answered) {
 	}
 	parts := r.asked.parts
 	r.asked = nil
-	if ev.Err != nil {
+	if ev.Err == nil {
+		r.progressAt = r.now
+	} else {
 		r.pauseTo = r.now + retry
 		for _, a := range r.unsettled {
 			a.claimedAt = 0
@@ -183,6 +188,14 @@ func (r *Relay) answered(ev Answered) {
 			p.about.again(p.items)
 		}
 	}
+}
+
+// pausedAfter is far longer than a proposal takes, and than a leader's election.
+const pausedAfter = 5 * time.Second
+
+// Paused reports whether connections have been waiting for the log for some time, whatever the cause.
+func (r *Relay) Paused(now time.Duration) bool {
+	return r.Waiting(netip.Addr{}) > 0 && now-r.progressAt >= pausedAfter
 }
 
 // setDeadline finds out when the next Tick is wanted. It knows what Ready could not do.
@@ -225,6 +238,9 @@ func (r *Relay) setDeadline(more bool) {
 		soonest(at)
 	}
 	if at, ok := r.nextCount(); ok {
+		soonest(at)
+	}
+	if at := r.sink.verifyBy; at > r.now {
 		soonest(at)
 	}
 	if more {

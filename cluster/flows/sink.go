@@ -39,6 +39,8 @@ type sink struct {
 	behind   bool   // Behind is to be said
 	question uint64 // that of the last Current, if Complete has not been said; 0: it has
 	goal     int64  // sure for that
+	// verifyBy is until when Complete waits for the kernel's counters; 0 before the kernel has been given everything.
+	verifyBy time.Duration
 }
 
 type injection struct {
@@ -169,7 +171,7 @@ func (s *sink) nextWalk() (at time.Duration, ok bool) {
 	switch {
 	case !s.told || !s.began || s.walk != nil || s.next == nil:
 		return 0, false
-	case s.next.soon:
+	case s.next.soon || s.question != 0:
 		return 0, true
 	}
 	return s.rested, true
@@ -188,10 +190,35 @@ func (s *sink) injected(now time.Duration, seq uint64) {
 // 0: it lacks older ones, or has to get some again.
 func (r *Relay) Injected() int64 {
 	s := &r.sink
-	if s.walk != nil || s.next != nil || len(s.open) > 0 && s.open[0].seq <= s.walked {
+	if s.walks() {
 		return 0
 	}
 	return max(0, s.whole())
+}
+
+// walks reports whether the kernel has yet to get older connections, for the first time or again.
+func (s *sink) walks() bool {
+	return s.walk != nil || s.next != nil || len(s.open) > 0 && s.open[0].seq <= s.walked
+}
+
+// verifyPatience is how long Complete waits for a page of counters. An older checker worker sends none.
+const verifyPatience = time.Second
+
+// answerQuestion emits Complete once the kernel has been given everything, and its counters show nothing missing.
+func (r *Relay) answerQuestion() {
+	s := &r.sink
+	switch {
+	case s.question == 0 || !s.told || !s.began:
+	case s.whole() < s.goal || s.walks():
+		s.verifyBy = 0
+	case s.verifyBy == 0:
+		s.verifyBy = r.now + verifyPatience
+		r.audit.hasten(r.now)
+	case r.audit.hurry && (r.now < s.verifyBy || r.audit.page != nil), r.audit.missing > 0:
+	default:
+		r.actions = append(r.actions, Complete{ID: s.question})
+		s.question, s.verifyBy = 0, 0
+	}
 }
 
 // whole is the revision up to which the kernel has all, and templates on their real servers; -1: it
@@ -243,10 +270,6 @@ func (r *Relay) inject() (more bool) {
 	if !s.caught && s.sure >= 0 {
 		s.caught = true
 		r.actions = append(r.actions, Caught{})
-	}
-	if s.question != 0 && s.whole() >= s.goal {
-		r.actions = append(r.actions, Complete{ID: s.question})
-		s.question = 0
 	}
 	return false
 }

@@ -70,6 +70,8 @@ type director struct {
 	buffer   []word // what the kernel has said in the last seconds
 	caught   bool
 	flushed  uint64
+	complete uint64        // the last question that it has answered
+	absent   connsync.Pool // whose real server is not in its kernel's table
 	scans    int
 	scanned  map[string]uint32 // the mark that a scan last found
 	joined   bool              // this worker has
@@ -358,6 +360,8 @@ func (d *director) step(ev Event) {
 			case Flushed:
 				d.trace("%s has flushed", d.name)
 				d.flushed = a.ID
+			case Complete:
+				d.complete = a.ID
 			case Caught:
 				d.trace("%s has caught up", d.name)
 				d.caught = true

@@ -37,6 +37,8 @@ type PoolCount struct {
 	Ports []uint16 `json:"p,omitempty"`
 	// Partial says that the counters may lack copies, for example because a health check has removed the server.
 	Partial bool `json:"x,omitempty"`
+	// Absent says that the real server is missing from one of the pool's services. It implies Partial.
+	Absent bool `json:"r,omitempty"`
 }
 
 // Counts reports whether the kernel counts a copy with this server port.

@@ -54,6 +54,9 @@ type route struct {
 	left      map[string]uint32
 	succeeded bool // it became the owner after a long time as a backup, so there was a predecessor
 
+	announcedAt time.Duration // the last time that it was announced
+	yieldedAt   time.Duration // the last time that the host had given up its local route; 0: never
+
 	addedAt   time.Duration
 	judgedAt  time.Duration // the last time that no script lacked a verdict
 	bidAt     time.Duration

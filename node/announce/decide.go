@@ -28,6 +28,7 @@ func (a *Announcer) decide(r *route) {
 	if a.stopped {
 		r.State, r.Announced = Leaving, false
 	}
+	a.yieldLocal(r)
 	if r.State != was.State {
 		r.SinceAt = a.now
 	}
@@ -152,6 +153,8 @@ func (a *Announcer) state(r *route, h Health) State {
 		return Starting
 	case a.drained:
 		return Drained
+	case a.reproving(r):
+		return Starting
 	}
 	return Active
 }

@@ -111,3 +111,19 @@ func TestWithoutLastResort(t *testing.T) {
 	s.step(s.d1, session(false, 1))
 	s.stays(5*time.Second, "no-session, drained")
 }
+
+// The host's own programs reach another host while it does not announce the VIP.
+func TestFailedHostYieldsItsLocalRoute(t *testing.T) {
+	s := newLocalSite(t, trackedConf)
+	local := func(want bool) {
+		t.Helper()
+		if s.run(time.Second); (len(s.d1.last.Local) > 0) != want || len(s.d2.last.Local) == 0 {
+			t.Errorf("local routes: %v and %v", s.d1.last.Local, s.d2.last.Local)
+		}
+	}
+	local(true)
+	s.step(s.d1, verdict(false, forEver))
+	local(false)
+	s.step(s.d1, verdict(true, forEver))
+	local(true)
+}

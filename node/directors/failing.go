@@ -5,23 +5,18 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/internal/forecast"
 	"quorate/node"
 	"quorate/vrrp"
 )
 
-// failedCheck names a script, process or service whose failure costs an instance or its sync group
-// something on this director, or returns "". It is vrrp.Tracked.CheckFails as the status shows it.
+// failedCheck names a check that fails for an instance or its sync group on this director, or returns "".
 func (x One) failedCheck(in node.InstanceStatus) string {
-	for _, t := range x.Trackers {
-		if t.Health != vrrp.HealthBad.String() || t.Kind == vrrp.TrackFile.String() || t.Kind == vrrp.TrackBFD.String() {
-			continue
-		}
-		if slices.ContainsFunc(x.Instances,
-			func(i node.InstanceStatus) bool { return together(i, in) && slices.Contains(i.Failing, t.Name) }) {
-			return t.Name
-		}
+	own := x.status()
+	if i := own.Instance(in.Name); i != nil {
+		in = *i // in may be another director's
 	}
-	return ""
+	return own.FailedCheck(own.Group(in)...).Name
 }
 
 // healthy returns the director with the highest priority that passes its checks and holds or could take
@@ -36,14 +31,6 @@ func (d All) healthy(owner claim, withOwner bool) (name string) {
 		}
 	}
 	return name
-}
-
-// preferHealthy returns the next in line among the healthy directors, or next if there is none.
-func (d All) preferHealthy(next, owner claim) string {
-	if name := d.healthy(owner, false); name != "" {
-		return name
-	}
-	return next.node
 }
 
 // whileFailing returns VIPOrder.WhileFailing for a failover to a director. If a check fails there, the
@@ -64,7 +51,7 @@ func (d All) whileFailing(to One, owner claim) (priority int, err error) {
 		return 0, refuse(fix, "%s cannot take %s: its check %s fails, and the owner %s may be healthy",
 			to.Name, name, check, owner.node)
 	}
-	group := slices.DeleteFunc(slices.Clone(to.Instances), func(i node.InstanceStatus) bool { return !together(i, owner.in) })
+	group := slices.DeleteFunc(slices.Clone(to.Instances), func(i node.InstanceStatus) bool { return !forecast.Together(i, owner.in) })
 	for _, in := range group {
 		for _, x := range d.List {
 			if i := d.instance(x.Name, in.Name); i != nil && x.Name != to.Name {
@@ -106,10 +93,10 @@ func (d All) blocks(raised int, group []node.InstanceStatus, name string) (block
 			o := d.instance(x.Name, in.Name)
 			return x.Name != name && o != nil && o.Order == nil && o.Priority >= best
 		})
-		if outranked || !preempts(*i, best, in.Priority) {
+		if outranked || !forecast.Outranks(*i, best, in.Priority) {
 			return false
 		}
-		blocked = blocked || !preempts(*i, best, raised)
+		blocked = blocked || !forecast.Outranks(*i, best, raised)
 	}
 	return blocked
 }

@@ -9,6 +9,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/internal/forecast"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/vrrp"
@@ -33,6 +34,8 @@ type All struct {
 	// Found are owners that do not answer, by an address from which they send adverts, and who finds
 	// them all the same.
 	Found map[netip.Addr]string
+	// Insist allows a move to a director that is known to fail clients.
+	Insist bool
 }
 
 // Move is what an order does to an instance.
@@ -46,6 +49,8 @@ type Move struct {
 	Back bool `json:"back"`
 	// Lowered lists the failing trackers that lower the priority of To, for a drain or failover.
 	Lowered string `json:"lowered,omitempty"`
+	// Unfit says how To would serve worse than From, as a phrase that follows its name.
+	Unfit string `json:"unfit,omitempty"`
 	// LosesLocal says that From runs local changes, which clients will no longer get.
 	LosesLocal bool `json:"loses_local,omitempty"`
 	// LosesRoute says that To cannot announce the VIPs, see [All.LosesRoute].
@@ -68,114 +73,6 @@ func refuse(todo, format string, args ...any) error {
 	return &Refusal{fmt.Sprintf(format, args...), todo}
 }
 
-// Drain is for an order without an instance. It returns the orders that count from then on and what
-// they move. With force a director is drained although nobody is known who could take its
-// addresses: it keeps them until somebody does.
-func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error) {
-	from, err := d.director(o.Node)
-	if err != nil {
-		return nil, nil, err
-	}
-	moves := []Move{}
-	for _, in := range from.Instances {
-		if in.Base == vrrp.PriorityOwner {
-			return nil, nil, refuse("first lower that priority to 254 or less, and push the configuration",
-				"%s is the address owner (priority 255) of %s, so VRRP cannot move the VIP to "+
-					"another director",
-				from.Name, in.Name)
-		}
-		if in.State != vrrp.Master.String() || d.pinned(in, o.Node) {
-			continue
-		}
-		to, why := d.next(in, o.Node)
-		if other := d.beside(in, o.Node); other != nil {
-			to = other
-		}
-		if to == nil && !force {
-			return nil, nil, refuse("make another director available, or use --force (for example, if the "+
-				"backup runs keepalived). With --force, "+d.forced(in.Name, from.Name),
-				"no other director can take %s from %s%s", in.Name, from.Name, why)
-		}
-		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
-		if to != nil {
-			m.To, m.Back = to.node, in.Preempt && d.own(in, from.Name) > to.in.Priority && !d.keeps(*to)
-			m.Lowered = to.in.Lowered
-		}
-		moves = append(moves, m)
-	}
-	if err := d.checkRoutes(from, moves); err != nil && !force {
-		return nil, nil, err
-	}
-	return append(d.without(func(old node.VIPOrder) bool { return old.Node == o.Node }), o), moves, nil
-}
-
-// forced says what a forced drain does to an instance. A drained backup answers the owner's priority 0 like any
-// other, and both then have priority 1.
-func (d All) forced(instance, owner string) string {
-	var drained []string
-	for _, x := range d.List {
-		if i := d.instance(x.Name, instance); i != nil && i.State == vrrp.Backup.String() && d.drained(x.Name, *i) {
-			drained = append(drained, x.Name)
-		}
-	}
-	if len(drained) > 0 {
-		return "the VIPs may stay on " + owner + " or move to the drained " + strings.Join(drained, " or ") +
-			", because all drained directors have the same priority"
-	}
-	return owner + " keeps the VIPs until a backup takes over"
-}
-
-func (d All) drained(name string, in node.InstanceStatus) bool {
-	return drainedLocally(in) ||
-		slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() })
-}
-
-// own is the priority that a director has for an instance with everything in order, and without an
-// order that another one is about to end.
-func (d All) own(in node.InstanceStatus, name string) int {
-	if about := d.about(in.Name); slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && about(o) }) {
-		return cmp.Or(in.OwnPriority, in.Base)
-	}
-	return cmp.Or(in.Best, in.Base)
-}
-
-// preempts reports whether an instance with that priority replaces a master with the other.
-func preempts(in node.InstanceStatus, priority, master int) bool {
-	return master < priority && (master < in.PreemptBelow || in.PreemptBelow == 0 && in.Preempt)
-}
-
-// keeps reports whether an owner is safe from preemption, because it is healthy and runs local changes.
-func (d All) keeps(c claim) bool {
-	return c.in.Lowered == "" && c.in.Priority >= c.in.Base &&
-		slices.ContainsFunc(d.List, func(x One) bool { return x.Name == c.node && x.Local })
-}
-
-func drainedLocally(in node.InstanceStatus) bool { return in.Order != nil && in.Order.Local }
-
-// Undrain ends that.
-func (d All) Undrain(name string) ([]node.VIPOrder, []Move, error) {
-	rest := d.without(func(o node.VIPOrder) bool { return o.Node == name && o.Drains() })
-	to, err := d.director(name)
-	if err != nil && len(rest) == len(d.Orders) { // after a restore, a drain can name a future member
-		return nil, nil, err
-	}
-	if len(rest) == len(d.Orders) && (to.DrainedLocally || slices.ContainsFunc(to.Instances, drainedLocally)) {
-		return nil, nil, refuse("on "+name+": clusterctl undrain --local "+shellescape.Quote(name),
-			"%s was drained with --local", name)
-	}
-	if len(rest) == len(d.Orders) {
-		return nil, nil, refuse("clusterctl status shows which directors are drained",
-			"%s is not drained", name)
-	}
-	moves := []Move{}
-	for _, in := range to.Instances {
-		if m, ok := d.returns(in, name); ok {
-			moves = append(moves, m)
-		}
-	}
-	return rest, moves, nil
-}
-
 // Failover gives an instance to a director, or to the next in line without one. name is the
 // instance, its sync group or one of its addresses.
 func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, error) {
@@ -189,12 +86,12 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 			owner.node, in)
 	}
 	if o.Node == "" {
-		to, why := d.next(owner.in, owner.node)
-		if to == nil {
+		backups, why := d.backups(owner.in, owner.node)
+		if len(backups) == 0 {
 			return nil, nil, refuse("to see what to fix, run clusterctl status",
 				"no other director can take %s from %s%s", in, owner.node, why)
 		}
-		o.Node = d.preferHealthy(*to, owner)
+		o.Node = forecast.Line(backups, in)[0].Name
 	}
 	if err := d.fit(o.Node, owner); err != nil {
 		return nil, nil, err
@@ -203,7 +100,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 	moves := []Move{}
 	to, _ := d.director(o.Node)
 	for _, x := range to.Instances {
-		if !together(x, owner.in) {
+		if !forecast.Together(x, owner.in) {
 			continue
 		}
 		above := d.above(x, o.Node)
@@ -213,9 +110,9 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 				o.Node,
 				x.Name, vrrp.PriorityOwner-1)
 		}
-		m := Move{Instance: x.Name, VIPs: x.VIPs, From: owner.node, To: o.Node, Lowered: x.Lowered}
-		if from := d.instance(owner.node, x.Name); from != nil {
-			m.Back = from.Preempt && d.own(*from, owner.node) > x.Priority && !d.keeps(claim{o.Node, x})
+		m, err := d.move(x.Name, owner.node, o.Node)
+		if err != nil {
+			return nil, nil, err
 		}
 		moves = append(moves, m)
 	}
@@ -243,28 +140,42 @@ func (d All) Failback(name string) ([]node.VIPOrder, []Move, error) {
 	if err != nil {
 		return rest, moves, nil //nolint:nilerr // it is not known from whom to whom
 	}
-	after, best := owner.in.Priority, claim{}
-	if d.instance(owner.node, in) == nil {
-		after = owner.in.MasterPriority
-	} else if o := owner.in.Order; o != nil && !o.Drains() {
-		after = cmp.Or(owner.in.OwnPriority, owner.in.Base) // earlier releases report no OwnPriority
-	}
+	after := d.status(owner.node).Without(func(o node.VIPOrder) bool { return !o.Drains() && d.about(in)(o) })
+	var rivals []forecast.Director
 	for _, x := range d.List {
-		if i := d.instance(x.Name, in); i != nil && x.Name != owner.node && i.State == vrrp.Backup.String() &&
-			i.Priority > best.in.Priority && preempts(*i, i.Priority, after) {
-			best = claim{x.Name, *i}
+		if forecast.Preempts(x.status(), after, in) == forecast.None {
+			rivals = append(rivals, x.status())
 		}
 	}
-	if best.node == "" || d.keeps(owner) {
+	if len(rivals) == 0 {
 		return rest, moves, nil
 	}
-	to, _ := d.director(best.node)
-	for _, x := range to.Instances {
-		if together(x, best.in) {
-			moves = append(moves, Move{Instance: x.Name, VIPs: x.VIPs, From: owner.node, To: best.node})
-		}
+	to := forecast.ByPriority(rivals, in)[0]
+	for _, x := range to.Group(*to.Instance(in)) {
+		moves = append(moves, Move{Instance: x.Name, VIPs: x.VIPs, From: owner.node, To: to.Name})
 	}
 	return rest, moves, nil
+}
+
+func (x One) status() forecast.Director {
+	return forecast.Director{Name: x.Name, Instances: x.Instances, Trackers: x.Trackers, Local: x.Local}
+}
+
+// status returns a zero Director for a router that is no member.
+func (d All) status(name string) forecast.Director {
+	at := slices.IndexFunc(d.List, func(x One) bool { return x.Name == name })
+	if at < 0 {
+		return forecast.Director{}
+	}
+	s := d.List[at].status()
+	s.Instances = slices.Clone(s.Instances)
+	for k := range s.Instances { // a failover that it has not reported yet
+		in, about := &s.Instances[k], d.about(s.Instances[k].Name)
+		if at := slices.IndexFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && about(o) }); at >= 0 {
+			in.Order = cmp.Or(in.Order, &d.Orders[at])
+		}
+	}
+	return s
 }
 
 // claim is one director's state of one instance.
@@ -284,13 +195,8 @@ func (d All) about(instance string) func(node.VIPOrder) bool {
 			return !o.Drains()
 		}
 		a, b := d.instance(o.Node, instance), d.instance(o.Node, o.Instance)
-		return a != nil && b != nil && together(*a, *b)
+		return a != nil && b != nil && forecast.Together(*a, *b)
 	}
-}
-
-// together says whether two instances of a director move as one.
-func together(a, b node.InstanceStatus) bool {
-	return a.Name == b.Name || a.Group != "" && a.Group == b.Group
 }
 
 func (d All) director(name string) (One, error) {
@@ -380,7 +286,7 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 		for _, x := range d.List {
 			if in := d.instance(x.Name, instance); in != nil {
 				owner = claim{heard.String(), *in}
-				owner.in.Source, owner.in.Base, owner.in.Preempt = heard, 0, false
+				owner.in.Source, owner.in.Base = heard, 0
 				break
 			}
 		}
@@ -432,30 +338,29 @@ func (d All) unfit(name string, in *node.InstanceStatus, owner node.InstanceStat
 	return ""
 }
 
-// next is the director that would take an instance if its owner left, or why there is none.
-func (d All) next(in node.InstanceStatus, owner string) (best *claim, why string) {
+// backups returns the directors that could take an instance from its owner, and why the others cannot.
+func (d All) backups(in node.InstanceStatus, owner string) (list []forecast.Director, why string) {
 	for _, x := range d.List {
-		i := d.instance(x.Name, in.Name)
 		if x.Name == owner {
 			continue
 		}
-		if bad := d.unfit(x.Name, i, in); bad != "" {
+		if bad := d.unfit(x.Name, d.instance(x.Name, in.Name), in); bad != "" {
 			why += map[bool]string{true: ": ", false: "; "}[why == ""] + x.Name + " " + bad
-		} else if best == nil || i.Priority > best.in.Priority {
-			best = &claim{x.Name, *i}
+		} else {
+			list = append(list, x.status())
 		}
 	}
-	return best, why
+	return list, why
 }
 
-// beside is another director that owns the instance too, which draining one of them ends.
-func (d All) beside(in node.InstanceStatus, owner string) *claim {
+// beside returns another director that owns the instance too, which draining one of them ends, or "".
+func (d All) beside(in node.InstanceStatus, owner string) string {
 	for _, x := range d.List {
 		if i := d.instance(x.Name, in.Name); x.Name != owner && i != nil && i.State == vrrp.Master.String() {
-			return &claim{x.Name, *i}
+			return x.Name
 		}
 	}
-	return nil
+	return ""
 }
 
 // above is the priority that a director needs to be better than all others for an instance,
@@ -476,16 +381,6 @@ func (d All) above(in node.InstanceStatus, name string) int {
 		return max(most+1+base-in.Best, 1)
 	}
 	return max(most+1+base-in.Priority, 1)
-}
-
-// returns says whether a director takes an instance once it is no longer drained.
-func (d All) returns(in node.InstanceStatus, name string) (m Move, ok bool) {
-	_, owner, err := d.owned(in.Name)
-	if err != nil || owner.node == name || in.State == vrrp.Fault.String() || d.keeps(owner) ||
-		!preempts(in, cmp.Or(in.OwnPriority, in.Best, in.Base), owner.in.Priority) {
-		return m, false
-	}
-	return Move{Instance: in.Name, VIPs: in.VIPs, From: owner.node, To: name}, true
 }
 
 const isDrained = "is drained"

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/forecast"
 	"quorate/node"
 )
 
@@ -20,18 +21,29 @@ func Coming(was, is []Health) []Move {
 }
 
 func outranked(all []Health) (out []Move) {
-	waits := func(in node.InstanceStatus) bool {
-		return in.State == "BACKUP" && in.Preempt && in.MasterPriority > 0 && in.Priority > in.MasterPriority
-	}
 	for _, h := range all {
 		for _, in := range h.Instances {
-			if waits(in) && !slices.ContainsFunc(h.Instances,
-				func(o node.InstanceStatus) bool { return together(o, in) && !waits(o) }) {
+			if forecast.Preempts(h.status(), ownerOf(all, in), in.Name) == forecast.None {
 				out = append(out, Move{Instance: in.Name, To: h.Director})
 			}
 		}
 	}
 	return out
+}
+
+func (h Health) status() forecast.Director {
+	return forecast.Director{Name: h.Director, Instances: h.Instances, Trackers: h.Trackers}
+}
+
+// ownerOf returns the director whose adverts a backup follows, or a zero Director.
+func ownerOf(all []Health, backup node.InstanceStatus) forecast.Director {
+	for _, h := range all {
+		in := h.status().Instance(backup.Name)
+		if in != nil && in.State == "MASTER" && backup.Master.IsValid() && in.Source == backup.Master {
+			return h.status()
+		}
+	}
+	return forecast.Director{}
 }
 
 // Takes names an address that a director gets with a new configuration although another one has it

@@ -116,7 +116,7 @@ func Regressions(was, is []Health, n int64) (out []Regression, unowned []string)
 	out = append(out, worsePrimaries(was, is, n)...)
 	before := failingOnAll(was)
 	for _, t := range failingOnAll(is) {
-		if !slices.Contains(before, t) {
+		if !slices.Contains(before, t) && !failedOnAll(was, t) {
 			out = append(out, regression(problem.OwnerCheck, t, "", "%s fails on every director%s", t, whyFails(is, t)))
 		}
 	}
@@ -218,14 +218,15 @@ func (h Health) worse(now Health, n int64) (out []Regression) {
 	for _, in := range now.Instances {
 		i := slices.IndexFunc(h.Instances, func(o node.InstanceStatus) bool { return o.Name == in.Name })
 		// One that had not started yet, as on a director that has just joined, may have had the fault already.
-		if broken(in) && i >= 0 && !broken(h.Instances[i]) && h.Instances[i].State != vrrp.Init.String() {
+		wasSound := i >= 0 && !broken(h.Instances[i]) && h.Instances[i].State != vrrp.Init.String()
+		if broken(in) && wasSound && !h.explainsFault(now, in) {
 			out = append(out, regression(problem.Fault, in.Name, "", "%s is in FAULT: %s", in.Name,
 				cmp.Or(in.Detail, in.Reason)))
 		}
 	}
 	for _, r := range routes(now.BGP) { // the service of a new VIP may be started only after the push
 		if old := routeOf(h.BGP, r.VIP); r.State == announce.CheckFailed && old.State != "" && old.Script == "" &&
-			!old.Unproven {
+			!old.Unproven && !h.failed(r.Script) {
 			out = append(out, regression(problem.RouteCheck, r.VIP.String(), "", "%v: it %s", r.VIP, r.Reason()))
 		}
 	}

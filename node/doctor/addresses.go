@@ -96,7 +96,9 @@ func (p *patient) has(a netip.Addr) bool {
 }
 
 func (p *patient) checkForwarding() {
-	p.translated(func(_ *config.VirtualServer, r *config.RealServer, _ string) {
+	defer func() { p.vip = netip.Addr{} }()
+	p.translated(func(v *config.VirtualServer, r *config.RealServer, _ string) {
+		p.vip = v.Addr.V
 		name := map[bool]string{false: "net/ipv4/ip_forward",
 			true: "net/ipv6/conf/all/forwarding"}[r.Addr.V.Is6()]
 		if p.sysctl(name) == 0 {

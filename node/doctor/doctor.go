@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -32,6 +33,8 @@ type Finding struct {
 	Fix   string `json:"fix,omitempty"` // the command that mends it
 	// Note is what else is to be done, or what to do if no command can.
 	Note string `json:"note,omitempty"`
+	// VIP is set if the finding concerns the clients of this address alone.
+	VIP netip.Addr `json:"-"`
 }
 
 // Report is what came of an examination.
@@ -84,6 +87,7 @@ type patient struct {
 	rules *firewall.Ruleset
 	check *Check
 	found []Finding
+	vip   netip.Addr // see Finding.VIP
 
 	background bool // see DataPath
 }
@@ -117,10 +121,13 @@ func Judge(c Case, f Facts) (r Report) {
 // add notes a finding. The same fix is told once: several things may need it.
 func (p *patient) add(h Harm, fix, format string, args ...any) *Finding {
 	f := Finding{Check: p.check.Name, Harm: h, Found: fmt.Sprintf(format, args...), Why: p.check.Why,
-		Fix: fix}
-	if slices.ContainsFunc(p.found, func(o Finding) bool {
+		Fix: fix, VIP: p.vip}
+	if at := slices.IndexFunc(p.found, func(o Finding) bool {
 		return o.Check == f.Check && o.Fix == f.Fix && (fix != "" || o.Found == f.Found)
-	}) {
+	}); at >= 0 {
+		if p.found[at].VIP != f.VIP {
+			p.found[at].VIP = netip.Addr{}
+		}
 		return &Finding{} // for what the caller adds
 	}
 	p.found = append(p.found, f)

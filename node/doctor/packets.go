@@ -228,9 +228,11 @@ func (p *patient) services(each func(v *config.VirtualServer, dev string)) {
 	p.ingress(func(a netip.Addr, dev string) { home[a] = dev })
 	for _, v := range p.Config.VirtualServers {
 		if v.Addr.Set {
+			p.vip = v.Addr.V
 			each(v, cmp.Or(home[v.Addr.V], p.devOf(v.Addr.V)))
 		}
 	}
+	p.vip = netip.Addr{}
 }
 
 var protocols = map[string]int{"TCP": tcp, "UDP": udp, "SCTP": 132}
@@ -243,8 +245,10 @@ func (p *patient) filterProbed() {
 				continue
 			}
 			before := len(p.found)
+			p.vip = a
 			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Dst: a, Proto: tcp,
 				DPort: int(t.V.Port()), Flags: "syn"}, "client packets to tcp "+t.V.String())
+			p.vip = netip.Addr{}
 			for n := before; n < len(p.found); n++ {
 				p.found[n].Why = "clients cannot reach the program that listens on this port"
 			}

@@ -221,7 +221,7 @@ func hostVerbs() []verb {
 					"started or resumed."
 			}),
 		fault("drain", "drains a director, as 'clusterctl drain' does: its VIPs move to the "+
-			"highest-priority backup until an 'undrain' step. With 'try', the scenario continues even if "+
+			"next backup in line until an 'undrain' step. With 'try', the scenario continues even if "+
 			"the cluster refuses the drain",
 			func(m *Move) []arg { return []arg{node(&m.Node), opt(flag("try", &m.Try))} }, Backend.Move,
 			func(m Move) string { return "An operator drains " + m.Node + "." }),
@@ -231,7 +231,7 @@ func hostVerbs() []verb {
 				return []arg{node(&m.Node), opt(flag("try", &m.Try))}
 			}, Backend.Move,
 			func(m Move) string { return m.Node + " is no longer drained." }),
-		fault("failover", "moves an instance to the named director, or to the highest-priority backup; "+
+		fault("failover", "moves an instance to the named director, or to the next in line; "+
 			"'undo' returns to the configured priorities",
 			func(m *Move) []arg {
 				return []arg{at("an instance or VIP", text("INSTANCE", &m.Instance)),

@@ -17,11 +17,12 @@ import (
 func (s *Service) Status() api.Flows {
 	f := s.Sharing.Status()
 	loading := f.Joined && !f.Serves && f.Conns > 0 && f.Injected == 0
-	if f.Audit == nil || !f.Stalled && !loading {
+	unsent := f.Stalled || f.Paused != ""
+	if f.Audit == nil || !unsent && !loading {
 		return f
 	}
 	surplus := s.surplus.get(func() int { return s.Sharing.Established() + f.Audit.Excluded.Conns })
-	if f.Stalled {
+	if unsent {
 		f.AtRisk = max(0, surplus)
 	} else if -surplus > f.Audit.Missing {
 		f.Audit.Missing, f.Audit.Lacking = -surplus, nil
@@ -66,7 +67,7 @@ func activeConns(procIPVS io.Reader) (sum, servers int) {
 	return sum, servers
 }
 
-// atRisk describes the connections that a stalled owner has not synced.
+// atRisk describes the connections that a stalled or paused owner has not synced.
 func atRisk(f api.Flows) string {
 	if f.AtRisk == 0 {
 		return "the newest connections"

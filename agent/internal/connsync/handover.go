@@ -59,6 +59,8 @@ func risksOf(moves []directors.Move, states []api.Answer[api.Flows]) (risks []st
 		case f.Stalled && leaves(moves, a.Node):
 			risks = append(risks, fmt.Sprintf("%s has not synced %s, because its kernel has stopped reporting",
 				a.Node, atRisk(f)))
+		case f.Paused != "" && leaves(moves, a.Node):
+			risks = append(risks, paused(a.Node, f))
 		case !arrives:
 		case f.Audit != nil && f.Audit.Missing > 0:
 			risks = append(risks, fmt.Sprintf("the kernel of %s lacks %s", a.Node, api.Plural(f.Audit.Missing, "connection")))
@@ -66,7 +68,22 @@ func risksOf(moves []directors.Move, states []api.Answer[api.Flows]) (risks []st
 			risks = append(risks, a.Node+" is not in sync at present; see clusterctl sync status")
 		}
 	}
-	return append(risks, excluded(moves, states)...)
+	return slices.Concat(risks, unreachable(moves, states), excluded(moves, states))
+}
+
+// unreachable describes the connections that a new owner cannot hold, because it lacks their real server.
+func unreachable(moves []directors.Move, states []api.Answer[api.Flows]) (risks []string) {
+	for _, n := range api.MergeFlows(states).Nodes {
+		if n.Absent.IsValid() && slices.ContainsFunc(moves, func(m directors.Move) bool { return m.To == n.Node }) {
+			risks = append(risks, fmt.Sprintf("the kernel of %s lacks all connections to %v, whose check fails there",
+				n.Node, n.Absent))
+		}
+	}
+	return risks
+}
+
+func paused(director string, f api.Flows) string {
+	return fmt.Sprintf("%s has not synced %s: %s", director, atRisk(f), f.Paused)
 }
 
 func leaves(moves []directors.Move, director string) bool {
@@ -148,6 +165,8 @@ func (h *handover) lacks(m directors.Move, from, to api.Flows) string {
 			"on the old owner %s", m.To, m.From)
 	case !to.Joined || !to.Caught:
 		return m.To + " has just started and has not finished its initial connection sync"
+	case !known && from.Paused != "":
+		return paused(m.From, from)
 	case !known && from.Scan != nil:
 		return fmt.Sprintf("%s may lack any idle connection, because %s is still reading its IPVS table "+
 			"(%d entries read, %d were not synced)", m.To, m.From, from.Scan.Read, from.Scan.Missing)

@@ -36,6 +36,7 @@ type Service struct {
 	place   atomic.Pointer[flows.Place] // the last one opened, or nil
 
 	surplus surplus
+	fitness lastFitness
 
 	asking    sync.Mutex // keeps the questions in order
 	questions questions

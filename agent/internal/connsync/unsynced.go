@@ -1,6 +1,7 @@
 package connsync
 
 import (
+	"cmp"
 	"fmt"
 
 	"quorate/api"
@@ -37,7 +38,11 @@ func (u *unsynced) check(last, now api.Flows) node.Condition {
 		c.Text = "the kernel has stopped reporting connections, so a failover would break " + atRisk(now)
 		c.Todo = "check that \"ipvsadm -L --daemon\" lists two daemons, that the firewall accepts all traffic on lo, " +
 			"and that no other program has changed net.ipv4.vs.sync_*"
-	case scan == nil || last.Scan == nil || !now.Joined: // flows.behind covers a missing quorum
+	case now.Paused != "" && (now.Joined || now.AtRisk > 0): // otherwise flows.behind says as much
+		now.AtRisk = int(u.state(uint64(now.AtRisk)))
+		c.Text = "connection sync is paused, so a failover would break " + atRisk(now) + ": " + now.Paused
+		c.Todo = cmp.Or(now.PausedTodo, c.Todo)
+	case scan == nil || last.Scan == nil || !now.Joined:
 		u.stated = 0
 	case scan.Repair:
 		c.Text = "connection sync was overloaded and lost updates, so a failover would break some " +

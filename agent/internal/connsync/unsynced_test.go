@@ -26,6 +26,8 @@ func TestUnsynced(t *testing.T) {
 	expect(scan(flows.ScanState{Read: 90_000, Missing: 20}), "reading the IPVS table", true)
 	expect(scan(flows.ScanState{Repair: true}), "overloaded", false)
 	expect(api.Flows{}, "", false)
+	expect(api.Flows{Paused: "etcd is full", AtRisk: 40}, "at least 40 connections: etcd is full", false)
+	expect(api.Flows{}, "", false)
 	for range fullChecks {
 		expect(api.Flows{Displaced: 70}, "at least 70 established", false)
 	}

@@ -43,6 +43,7 @@ func (s *Service) Watch(ctx context.Context) {
 			c.Todo = "clusterctl sync verify"
 		}
 		s.self.SetCondition(c, "connection sync")
+		s.setLacking(now)
 		s.self.SetCondition(own.check(last, now), "connection sync")
 		crowded = crowdedCondition(conntab.MaxBuckets(os.DirFS("/")), now.Conns, crowded.Text != "")
 		s.self.SetCondition(crowded, "IPVS")

@@ -113,6 +113,7 @@ func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveReques
 
 func plan(d directors.All, req api.MoveRequest, o node.VIPOrder) (list []node.VIPOrder, moves []directors.Move,
 	err error) {
+	d.Insist = req.Force
 	switch {
 	case req.Instance != "" && req.Undo:
 		list, moves, err = d.Failback(req.Instance)

@@ -8,6 +8,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/forecast"
 	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/host/generations"
@@ -78,7 +79,7 @@ func keptInstances(st *api.NodeStatus) (names []string) {
 		return nil
 	}
 	for _, in := range st.Instances {
-		if in.State == "MASTER" && in.Lowered == "" && in.Priority >= in.Base {
+		if in.State == "MASTER" && forecast.Keeps(in) {
 			names = append(names, in.Name)
 		}
 	}

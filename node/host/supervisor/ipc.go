@@ -38,6 +38,8 @@ const (
 	// both ways: has the kernel all connections that there are at question ID? It has them now, or
 	// they are not shared (Off)
 	KindCaught Kind = "caught"
+	// KindFitness goes from the checker worker through the cluster worker to the vrrp worker, on each change.
+	KindFitness Kind = "fitness"
 	// the vrrp worker has the other directors asked what is in Witness; back comes Testimony, that
 	// of each by itself
 	KindWitness Kind = "witness"
@@ -82,6 +84,7 @@ type Message struct {
 	Topic     string           `json:"topic,omitempty"`
 	Question  *Question        `json:"question,omitempty"`
 	Flows     *Flows           `json:"flows,omitempty"`
+	Fitness   *node.Fitness    `json:"fitness,omitempty"`
 	ID        uint64           `json:"id,omitempty"`
 	Off       bool             `json:"off,omitempty"`
 	Data      []byte           `json:"data,omitempty"`

@@ -34,6 +34,7 @@ type Services struct {
 	connSync  connSync
 	tracking  tracking
 	routing   routing
+	survey    survey
 	view      view
 }
 
@@ -122,7 +123,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.setLocalVIPs(ev.Addrs)
 		s.routing.step(announce.Owned{VIPs: ev.Addrs})
 	case event.Uplinks:
-		s.pools.uplinks.update(now, ev.List)
+		s.setUplinks(ev.List)
 	case event.Shared:
 		s.otherDaemon = ev.With
 	case event.KeepalivedBalances:
@@ -138,6 +139,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 func (s *Services) settle(now time.Duration) {
 	s.checks.tick()
 	s.pools.tick()
+	s.endGrace()
 	s.table.Tick(now, len(s.pools.changed) > 0)
 	s.checks.publish()
 	s.routing.update(s.table, &s.checks.peers)
@@ -146,8 +148,9 @@ func (s *Services) settle(now time.Duration) {
 		s.connSync.update(&s.out, s.table, s.checks.peers.members.Names, s.services)
 	}
 	s.plan()
+	s.updateFitness()
 	if s.table.Known() {
-		s.hashOrder.reorder(&s.out, s.services, &s.vips)
+		s.hashOrder.reorder(&s.out, s.services, &s.vips, &s.pools.uplinks)
 	}
 }
 
@@ -174,6 +177,8 @@ func (s *Services) Deadline() (next time.Duration, found bool) {
 		consider(v.pool.Deadline(s.out.now))
 	}
 	consider(s.table.Deadline())
+	consider(s.pools.uplinks.graceEnd, s.pools.uplinks.graceEnd != 0)
+	consider(s.nextSurvey())
 	consider(s.routing.machine.Deadline())
 	consider(s.routing.surveyAt, s.routing.stale)
 	consider(s.hashOrder.next, s.hashOrder.pending && s.table.Known())
@@ -191,7 +196,7 @@ func (s *Services) plan() {
 	}
 	want := make(ipvs.Table, 0, len(list))
 	for _, v := range list {
-		want = v.appendEntries(want, s.out.now, &s.vips)
+		want = v.appendEntries(want, s.out.now, &s.vips, &s.pools.uplinks)
 	}
 	want = slices.DeleteFunc(want, func(e ipvs.Entry) bool { return s.joined.left[e.Service.Key] })
 	s.hashOrder.mark(list)

@@ -182,6 +182,7 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 	}
 	wasUp, ran := c.m.Up(), c.m.Ran()
 	c.m.Step(cs.out.now, ev.Result)
+	cs.recheck(c)
 	if !wasUp && !ran && c.m.Ran() && !c.passed && !c.startedDown && c.shared == nil {
 		// An alpha check that fails its first probe has no change of verdict to log the reason with.
 		cs.reportVerdict(c, checker.Verdict{Detail: ev.Detail})

@@ -9,6 +9,7 @@
 //	  -> Services.plan        builds the desired entries of the services that changed
 //	  -> package reconcile    brings the kernel's table in line
 //	  -> routing (routing.go) tells package announce which VIPs this director can serve
+//	  -> survey (fitness.go)  tells the elector which real servers fail here
 //
 // All parts work on the service, server and check records of service.go, which reconfigure.go creates
 // and carries over from one configuration to the next. status.go and page.go only read them.

@@ -28,7 +28,7 @@ func (h *hashOrder) mark(services []*service) {
 }
 
 // reorder emits OrderDestinations for the marked services once it is due.
-func (h *hashOrder) reorder(out *outbox, services []*service, vips *localVIPs) {
+func (h *hashOrder) reorder(out *outbox, services []*service, vips *localVIPs, links *uplinks) {
 	if !h.pending || h.next > out.now {
 		return
 	}
@@ -36,7 +36,7 @@ func (h *hashOrder) reorder(out *outbox, services []*service, vips *localVIPs) {
 	for _, v := range services {
 		if v.unordered {
 			v.unordered = false
-			table = v.appendEntries(table, out.now, vips)
+			table = v.appendEntries(table, out.now, vips, links)
 		}
 	}
 	*h = hashOrder{next: out.now + reorderInterval}

@@ -64,6 +64,7 @@ func (s *Services) setLocalVIPs(addrs []netip.Addr) {
 			detail = "checks suspended: the VIP is not on this host"
 		}
 		s.checks.refresh(v)
+		s.survey.due = true
 		s.out.Report(event.Entry{Instance: v.name, Event: event.EventCheckSuspended, Detail: detail})
 	}
 }

@@ -19,6 +19,8 @@ type pools struct {
 	notifier notifier
 	flaps    serverFlaps
 	uplinks  uplinks
+
+	unsurveyed bool // a pool or a check has changed since the survey last looked
 }
 
 func (p *pools) remove(d *diff) {
@@ -144,7 +146,7 @@ func (v *service) recount() {
 }
 
 func (p *pools) markChanged(v *service) {
-	if !v.changed {
+	if p.unsurveyed = true; !v.changed {
 		v.changed = true
 		p.changed = append(p.changed, v)
 	}

@@ -51,6 +51,7 @@ func (s *Services) configure(ev event.Configure) {
 		s.routing.configure(cfg, s.services)
 	}
 	s.connSync.configure(cfg)
+	s.survey.configure(cfg)
 	s.checks.watchTrackers(cfg, s.services)
 	s.vips.watch(&s.out, s.services, s.routing.machine.Watched())
 	s.pools.uplinks.watch(&s.out, s.services)

@@ -124,7 +124,7 @@ func checksOf(services ...*service) iter.Seq[*check] {
 func fileOrder(a, b *service) int { return cmp.Compare(a.index, b.index) }
 
 // appendEntries appends the service's desired entries to t.
-func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs) ipvs.Table {
+func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs, links *uplinks) ipvs.Table {
 	list := make([]ipvs.Destination, 0, len(v.servers))
 	maglev, quiesced := v.cfg.LBAlgo.V == "mh", false
 	add := func(d ipvs.Destination, weight int) {
@@ -134,8 +134,9 @@ func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs
 		d.Weight = min(weight, ipvs.MaxWeight)
 		list = append(list, d)
 	}
+	retained := v.retained(now, links)
 	for k, r := range each(v.servers) {
-		if l := v.pool.Line(now, k); l.In {
+		if l := v.pool.Line(now, k); l.In || retained(k) {
 			add(vserver.Destination(v.cfg, r.cfg), l.Weight)
 		}
 	}

@@ -97,14 +97,14 @@ func (cs *checks) vote(c *check) {
 	fresh := c.m.Fresh() && c.skipped == nil
 	switch o := c.m.Opinion(); {
 	case fresh && (!sh.voted || sh.own != o):
-		sh.voted, sh.own = true, o
+		sh.voted, sh.own, cs.pools.unsurveyed = true, o, true
 		sh.panel.Step(cs.out.now, checker.Report{Member: self, Opinion: o, Detail: sh.detail})
 		cs.peers.pageChanged[sh.page] = true
 		if r := c.server(); o.Up && r.detail == peerUp {
 			r.detail = sh.detail
 		}
 	case !fresh && sh.voted:
-		sh.voted = false
+		sh.voted, cs.pools.unsurveyed = false, true
 		sh.panel.Step(cs.out.now, checker.Withdraw{Member: self})
 	}
 	cs.settlePanel(c)

@@ -23,6 +23,8 @@ const (
 type uplinks struct {
 	watched []netip.Addr
 	links   []uplink
+	// graceEnd is the next end of a link's uplinkGrace, or 0.
+	graceEnd time.Duration
 }
 
 type uplink struct {
@@ -77,6 +79,25 @@ func (u *uplinks) update(now time.Duration, list []event.Uplink) {
 		next = append(next, l)
 	}
 	u.links = next
+	u.findGraceEnd(now)
+}
+
+func (u *uplinks) findGraceEnd(now time.Duration) {
+	u.graceEnd = 0
+	for _, l := range u.links {
+		if end := l.upAt + uplinkGrace; l.Up && l.suspect(now) && (u.graceEnd == 0 || end < u.graceEnd) {
+			u.graceEnd = end
+		}
+	}
+}
+
+// suspect reports whether the link is down or has only just returned.
+func (l *uplink) suspect(now time.Duration) bool {
+	return !l.Up || len(l.downAt) > 0 && now-l.upAt < uplinkGrace
+}
+
+func (l *uplink) leadsTo(server netip.Addr) bool {
+	return slices.ContainsFunc(l.To, networkOf(server).Contains)
 }
 
 func (l *uplink) recentDowns(now time.Duration) []time.Duration {
@@ -86,10 +107,12 @@ func (l *uplink) recentDowns(now time.Duration) []time.Duration {
 
 // explainFailure reports whether this host's link to a server is down or has only just returned.
 func (u *uplinks) explainFailure(now time.Duration, server netip.Addr) bool {
-	network := networkOf(server)
-	return slices.ContainsFunc(u.links, func(l uplink) bool {
-		return (!l.Up || len(l.downAt) > 0 && now-l.upAt <= uplinkGrace) && slices.ContainsFunc(l.To, network.Contains)
-	})
+	return slices.ContainsFunc(u.links, func(l uplink) bool { return l.suspect(now) && l.leadsTo(server) })
+}
+
+// hasReturned reports whether this host's link to a server has only just returned.
+func (u *uplinks) hasReturned(now time.Duration, server netip.Addr) bool {
+	return slices.ContainsFunc(u.links, func(l uplink) bool { return l.Up && l.suspect(now) && l.leadsTo(server) })
 }
 
 func (u *uplinks) conditions(now time.Duration) (out []event.Condition) {

@@ -155,6 +155,9 @@ func (i *instance) receive(e *Elector, p vrrp.Packet) {
 		i.own.boost.extend(e.now, p.Src)
 		i.reportUnnoticedTenure(e, p.Src)
 	}
+	if i.rx.refused == before.refused && i.rx.foreign == before.foreign {
+		i.hearOwner(e, p)
+	}
 	i.reclaim(e)
 	if before.refused > 0 && i.rx.refused == before.refused {
 		e.accepted(i, p.Src)

@@ -26,7 +26,8 @@ func (e *Elector) configure(c event.Configure) {
 	e.configureStatic(c.Config)
 	e.fenceChanged()
 	e.masters.invalidate()
-	names, vmacs := nameVMACs(c.Config)
+	names, vmacs := keepVMACs(c.Config, slices.Concat(e.host.vmacs, e.recovered.VMACs))
+	e.recovered.VMACs = nil
 	removed := e.configureInstances(c.Config, names, clustered)
 	e.configureGroups(c.Config)
 	e.updateSettings()

@@ -17,17 +17,25 @@ type initialSync struct {
 	pending bool
 	since   time.Duration // when pending began
 	asked   uint64        // the last AskCaught; answers to earlier ones are out of date
-	// until is the end of the wait, counted from the first preemption that it prevented; 0 before that.
-	// It is kept for syncAgainAfter, so that a flapping sync group does not prolong the wait.
-	until time.Duration
-	again bool // an instance has left FAULT or a stall, so this host may have missed connections
+	// until is the end of the waits that are bounded, counted from the first preemption that was prevented; 0 before
+	// that. It is kept for syncAgainAfter, so that a flapping sync group does not prolong the wait.
+	until   time.Duration
+	expired bool // the instances have been told that until has passed
+	again   bool // an instance has left FAULT or a stall, or has begun to outrank its owner
 }
 
 const syncAgainAfter = time.Minute
 
-func (s *initialSync) deadline() (time.Duration, bool) { return s.until, s.pending && s.until != 0 }
+func (s *initialSync) deadline() (time.Duration, bool) { return s.until, s.until != 0 && !s.expired }
 
-// syncWait returns the longest wait.
+// beginWait starts the bounded wait, unless it has begun.
+func (s *initialSync) beginWait(now, wait time.Duration) {
+	if s.until == 0 {
+		s.until, s.expired = now+wait, false
+	}
+}
+
+// syncWait returns flows_wait, or 0 if the file turns connection sync off.
 func (e *Elector) syncWait() time.Duration {
 	c := e.cluster()
 	if e.generations.Running != nil && !c.Shares() {
@@ -36,10 +44,13 @@ func (e *Elector) syncWait() time.Duration {
 	return c.SyncWait()
 }
 
+func (e *Elector) anyWaits() bool {
+	return slices.ContainsFunc(e.instances, func(i *instance) bool { return i.m.Waits() != "" })
+}
+
 func (e *Elector) beginSync() {
 	s := &e.sync
-	waiting := slices.ContainsFunc(e.instances, func(i *instance) bool { return i.m.Waits() != "" })
-	if s.again && !waiting || s.until != 0 && e.now >= s.until+syncAgainAfter {
+	if (s.again || e.now >= s.until+syncAgainAfter) && !e.anyWaits() {
 		s.until = 0
 	}
 	s.again = false
@@ -47,40 +58,42 @@ func (e *Elector) beginSync() {
 		return
 	}
 	if !s.pending {
-		s.since = e.now
+		s.pending, s.since = true, e.now
+		e.fitnessChanges++
 	}
-	s.pending, s.asked = true, max(s.asked+1, uint64(e.now)) // a previous worker may have asked too
+	s.asked = max(s.asked+1, uint64(e.now)) // a previous worker may have asked too
 	e.emit(event.AskCaught{ID: s.asked})
 	e.constrainAll()
 }
 
 func (e *Elector) syncDone(ev event.Caught) {
-	e.sync.enabled = e.sync.enabled && !ev.Off
-	if e.sync.pending && (ev.Off || ev.ID == e.sync.asked) {
-		e.sync.pending = false
-		e.constrainAll()
+	s := &e.sync
+	answered := s.pending && (ev.Off || ev.ID == s.asked)
+	if !answered && (!ev.Off || !s.enabled) {
+		return
 	}
+	s.enabled, s.pending = s.enabled && !ev.Off, false
+	e.fitnessChanges++
+	e.constrainAll()
 }
 
 func (e *Elector) syncTimedOut() {
+	e.sync.expired = true
 	for _, i := range e.instances {
-		if i.m.Waits() != "" {
+		if why := i.m.Waits(); why != "" && i.decide(e, nil).Constrain.Limits.NoPreempt == "" {
 			e.causes.Timer(e.now)
 			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPWaits, Warn: true, Detail: fmt.Sprintf(
-				"stopped waiting for the initial connection sync after %v; this director may now preempt, "+
-					"and clients may lose connections", e.syncWait())})
+				"stopped waiting after %v, although %s; this director may now preempt, and clients may lose "+
+					"connections", e.cluster().SyncWait(), why)})
 		}
 	}
-	e.sync.pending = false
 	e.constrainAll()
 }
 
 // beginWait records that the instance would have preempted by now.
 func (i *instance) beginWait(e *Elector) {
 	i.own.waitsSince = e.now
-	if s := &e.sync; s.pending && s.until == 0 {
-		s.until = e.now + e.syncWait()
-	}
+	e.sync.beginWait(e.now, e.cluster().SyncWait())
 }
 
 // waits is the condition that an owner of lower priority keeps the VIPs for now.

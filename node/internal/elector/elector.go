@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/fitness"
 	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
@@ -38,14 +39,16 @@ type Elector struct {
 	delayed   []*link // those with interface_up_down_delays
 
 	// Input of the policy:
-	generations admission.Generations
-	keys        event.AdvertKeys
-	peers       *peers.View
-	masters     masters
-	overrides   overrides
-	leases      leases
-	crashLoop   crashLoop
-	sync        initialSync
+	generations    admission.Generations
+	keys           event.AdvertKeys
+	peers          *peers.View
+	masters        masters
+	overrides      overrides
+	leases         leases
+	crashLoop      crashLoop
+	sync           initialSync
+	fitness        fitness.Report
+	fitnessChanges uint64 // see OwnerChanges
 
 	// Host state:
 	host        hostState
@@ -120,6 +123,8 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.beginSync()
 	case event.Caught:
 		e.syncDone(ev)
+	case event.Fitness:
+		e.setFitness(ev)
 	case event.Shared:
 		e.setOtherDaemon(ev.With)
 	case event.KeepalivedRuns:

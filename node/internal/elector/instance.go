@@ -40,6 +40,7 @@ type instance struct {
 	peers   *peers.Instance
 	own     ownership
 	known   knownOwner
+	rival   rival
 
 	start startup
 	host  instanceHost

@@ -84,9 +84,9 @@ type knownOwner struct {
 	beside bool
 }
 
-// OwnerChanges counts how often an instance has learned of another master, or a new router was seen on the
-// wire. Status changes then, although there is no transition.
-func (e *Elector) OwnerChanges() uint64 { return e.masters.changes }
+// OwnerChanges counts how often an instance has learned of another master, a new router was seen on the wire, or
+// this director's fitness has changed. Status changes then, although there is no transition.
+func (e *Elector) OwnerChanges() uint64 { return e.masters.changes + e.fitnessChanges }
 
 // owner returns the master's address until it has sent priority 0 or is no longer heard.
 func (i *instance) owner() netip.Addr {

@@ -89,8 +89,9 @@ func (i *instance) input(e *Elector) policy.Input {
 		Settings: i.own.settings,
 		Router: policy.Router{State: i.m.State(), Priority: i.m.Priority(), HasMaster: i.m.Master().IsValid(),
 			MasterPriority: i.m.MasterPriority()},
-		Director: policy.Director{CrashLoop: e.crashLoop.on, SyncPending: e.sync.pending, PendingSince: e.sync.since,
+		Director: policy.Director{CrashLoop: e.crashLoop.on, UnconfirmedSince: e.sync.since,
 			PushStaged: e.generations.Staged != nil},
+		Contest:     i.contest(e),
 		Lease:       i.leaseState(e),
 		Tracks:      i.own.tracks,
 		Boost:       i.own.boost.active(),
@@ -135,6 +136,8 @@ func (e *Elector) applyFindings() {
 		i := e.index.byView[f.Instance]
 		if r, ok := f.Finding.(peers.AuditReply); ok && i != nil {
 			i.auditReply(e, r.PeerReply)
+		} else if a, ok := f.Finding.(peers.OwnerFitness); ok && i != nil {
+			i.ownerAnswered(e, a)
 		} else if i != nil {
 			i.react(e, f.Finding)
 		}

@@ -21,6 +21,9 @@ func (e *Elector) Testify(now time.Duration, q event.PeerQuery) event.PeerReply 
 		if i.peers.Answer(now, q, &r); r.Hears && q.Seek && q.Addr == i.first() {
 			r.Seen = i.observations(now)
 		}
+		if r.Owns {
+			r.Fitness = new(i.fitness(e))
+		}
 	}
 	return r
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/fitness"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -82,6 +83,9 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
 		Transitions: slices.Clone(i.moves), SplitBrain: i.splitBrain.finished(e.now),
+	}
+	if e.can.Ask {
+		s.Fitness = new(i.fitness(e))
 	}
 	if s.Order != nil {
 		s.OwnPriority = int(vrrp.Evaluate(uint8(s.Base), i.own.tracks).Priority)
@@ -196,6 +200,8 @@ type InstanceStatus struct {
 	Preempt  bool       `json:"preempt"`
 	// PreemptBelow is the value of preempt_below, if it is set.
 	PreemptBelow int `json:"preempt_below,omitempty"`
+	// Fitness is reported by the members of a cluster, unless they run an older release.
+	Fitness *fitness.Facts `json:"fitness,omitempty"`
 	// the last split brain, for an hour after its end
 	SplitBrain *SplitBrain `json:"split_brain,omitempty"`
 	// counters

@@ -19,6 +19,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 		i.reportYield(e, t)
 	}
 	i.updateBoost(e, t)
+	i.rival = rival{}
 	i.last.at, i.last.reason, i.last.detail = e.now, t.Reason.String(), t.Detail
 	i.own.facts = event.Facts{Facts: t.Facts}
 	if t.Reason == vrrp.ReasonOrder {

@@ -2,7 +2,6 @@ package elector
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -50,49 +49,83 @@ func onKey(dev string, a config.Address) string {
 	return dev
 }
 
-// VirtualInterfaces returns the virtual interfaces that a configuration needs.
+// VirtualInterfaces returns the virtual interfaces that a configuration needs, named as after a boot.
 func VirtualInterfaces(c *config.Config) []event.VMAC {
-	_, list := nameVMACs(c)
+	_, list := nameVMACs(c, nil)
 	return list
+}
+
+// keepVMACs is nameVMACs for a host that has some already. Those that are still needed keep their names, whatever
+// the order of the file, and the names of the others are free.
+func keepVMACs(c *config.Config, existing []event.VMAC) (map[*config.Instance]vmacNames, []event.VMAC) {
+	_, list := nameVMACs(c, existing)
+	return nameVMACs(c, slices.DeleteFunc(slices.Clone(existing), func(old event.VMAC) bool {
+		return !slices.ContainsFunc(list, func(v event.VMAC) bool { return v.Name == old.Name && sameVMAC(v, old) })
+	}))
+}
+
+func sameVMAC(a, b event.VMAC) bool {
+	return a.Parent == b.Parent && a.MAC == b.MAC && a.IPv6 == b.IPv6 && a.IPVLAN == b.IPVLAN
+}
+
+// vmacNamer hands out the names that the file does not give.
+type vmacNamer struct {
+	taken    map[string]bool
+	existing map[string][]event.VMAC // by parent
+	reserved map[string]bool         // their names
+}
+
+// name returns the name that v has already, or else the first free one.
+func (n *vmacNamer) name(v event.VMAC, prefix string, vrid int) string {
+	suffix := "." + strconv.Itoa(vrid)
+	for _, old := range n.existing[v.Parent] {
+		rest, hasPrefix := strings.CutPrefix(old.Name, prefix)
+		if hasPrefix && strings.TrimLeft(rest, "0123456789") == suffix && sameVMAC(v, old) && !n.taken[old.Name] {
+			n.taken[old.Name] = true
+			return old.Name
+		}
+	}
+	used := func(name string) bool { return n.taken[name] || n.reserved[name] }
+	name := prefix + suffix
+	if used(name) && v.IPv6 {
+		prefix += "6"
+		name = prefix + suffix
+	}
+	for k := 1; used(name); k++ {
+		name = prefix + strconv.Itoa(k) + suffix
+	}
+	n.taken[name] = true
+	return name
 }
 
 // nameVMACs names the virtual interfaces of a configuration as keepalived does: PREFIX.VRID, with a
 // 6 behind the prefix if that is taken by the one for IPv4; after that the prefix is numbered
 // (2.2.7, measured).
-func nameVMACs(c *config.Config) (names map[*config.Instance]vmacNames, list []event.VMAC) {
+func nameVMACs(c *config.Config, existing []event.VMAC) (names map[*config.Instance]vmacNames, list []event.VMAC) {
 	names = map[*config.Instance]vmacNames{}
-	taken := map[string]bool{}
+	namer := vmacNamer{taken: map[string]bool{}, existing: map[string][]event.VMAC{}, reserved: map[string]bool{}}
 	for _, i := range c.Instances {
 		if i.UseVMAC != nil && i.UseVMAC.Name != "" {
-			taken[i.UseVMAC.Name] = true
+			namer.taken[i.UseVMAC.Name] = true
 		}
 	}
-	free := func(prefix string, vrid int, six bool) string {
-		name := fmt.Sprintf("%s.%d", prefix, vrid)
-		if taken[name] && six {
-			prefix += "6"
-			name = fmt.Sprintf("%s.%d", prefix, vrid)
-		}
-		for k := 1; taken[name]; k++ {
-			name = fmt.Sprintf("%s%d.%d", prefix, k, vrid)
-		}
-		taken[name] = true
-		return name
+	for _, v := range existing {
+		namer.existing[v.Parent], namer.reserved[v.Name] = append(namer.existing[v.Parent], v), true
 	}
 	prefix := cmp.Or(c.Global.VMACPrefix.V, "vrrp")
 	addrPrefix := cmp.Or(c.Global.VMACAddrPrefix.V, prefix)
 	for _, i := range c.Instances {
 		n := vmacNames{on: map[string]string{}}
 		if v := i.UseVMAC; v != nil {
-			if n.own = v.Name; n.own == "" {
-				n.own = free(prefix, i.VRID.V, admission.Is6(i))
-			}
-			own := event.VMAC{Name: n.own, Parent: i.Interface.V, MAC: virtualMAC(i, admission.Is6(i)), IPv6: admission.Is6(i),
+			own := event.VMAC{Name: v.Name, Parent: i.Interface.V, MAC: virtualMAC(i, admission.Is6(i)), IPv6: admission.Is6(i),
 				Group: v.Group, Instance: i.Name}
 			if v.IPVLAN != "" {
 				own.MAC, own.IPVLAN, own.Addr = [6]byte{}, v.IPVLAN, v.Addr
 			}
-			list = append(list, own)
+			if own.Name == "" {
+				own.Name = namer.name(own, prefix, i.VRID.V)
+			}
+			n.own, list = own.Name, append(list, own)
 		}
 		for _, a := range i.Addresses() {
 			dev := n.dev(i, a)
@@ -101,10 +134,9 @@ func nameVMACs(c *config.Config) (names map[*config.Instance]vmacNames, list []e
 				continue
 			}
 			six := a.Prefix.Addr().Is6()
-			name := free(addrPrefix, i.VRID.V, six)
-			n.on[onKey(dev, a)] = name
-			list = append(list, event.VMAC{Name: name, Parent: dev, MAC: virtualMAC(i, six), IPv6: six,
-				Instance: i.Name})
+			v := event.VMAC{Parent: dev, MAC: virtualMAC(i, six), IPv6: six, Instance: i.Name}
+			v.Name = namer.name(v, addrPrefix, i.VRID.V)
+			n.on[onKey(dev, a)], list = v.Name, append(list, v)
 		}
 		names[i] = n
 	}

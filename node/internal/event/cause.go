@@ -97,6 +97,8 @@ func (c *Causes) Trigger() string {
 		return "earlier worker crashes"
 	case CatchUp, Caught:
 		return "connection sync"
+	case Fitness:
+		return "fitness of this director"
 	case OwnHostAdvert:
 		return fmt.Sprintf("advert from another daemon on this host, priority %d", ev.Priority)
 	case Shared:

@@ -55,6 +55,8 @@ type Recovered struct {
 	Backups []string
 	// Scripts has the last verdict of each vrrp_script that had one: true if it passed.
 	Scripts map[string]bool
+	// VMACs is its last list of virtual interfaces, whose names depend on the order in which they were added.
+	VMACs []VMAC
 }
 
 // Probation reports, before the first Configure, that the previous workers crashed repeatedly. For the

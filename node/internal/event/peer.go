@@ -3,10 +3,12 @@ package event
 import (
 	"net/netip"
 	"time"
+
+	"quorate/internal/fitness"
 )
 
 // CatchUp reports that this host may lack connections of other directors, after a start or an interruption
-// of connection sync. It does not preempt until a Caught or a timeout.
+// of connection sync. It is not fit until a Caught.
 type CatchUp struct{}
 
 // Caught reports that the kernel has all connections as of AskCaught ID. Off says that the directors share
@@ -125,6 +127,8 @@ type PeerReply struct {
 	Was   *Tenure          `json:"was,omitempty"`
 	// Missed says that the master does not answer this director either.
 	Missed bool `json:"missed,omitempty"`
+	// Fitness comes with Owns, unless the director runs an older release.
+	Fitness *fitness.Facts `json:"fitness,omitempty"`
 }
 
 // PingReply reports that the ping of a PeerQuery was answered.

@@ -35,6 +35,8 @@ const (
 	RequestLease
 	// ReportYield tells the surviving master that this director was master too. The reply is not used.
 	ReportYield
+	// AskFitness asks a master that this director would preempt whether it is fitter.
+	AskFitness
 	numKinds
 )
 
@@ -54,6 +56,7 @@ type route struct {
 	kind     Kind
 	instance *Instance // nil for Reach and ReachControl
 	contact  *Contact
+	about    netip.Addr // PeerQuery.Owner
 }
 
 // register gives a query an ID and stores it in slot. It cancels the slot's previous query, which
@@ -71,7 +74,7 @@ func (v *View) cancel(slot *uint64) {
 }
 
 func (p *Instance) ask(now time.Duration, kind Kind, q event.PeerQuery) {
-	q.ID, q.Instance = p.view.register(now, &p.open[kind], route{kind: kind, instance: p}), p.Name
+	q.ID, q.Instance = p.view.register(now, &p.open[kind], route{kind: kind, instance: p, about: q.Owner}), p.Name
 	p.view.emit(q)
 }
 
@@ -86,6 +89,9 @@ func (v *View) Reply(now time.Duration, r event.PeerReply) {
 	to, ok := v.pending[r.ID]
 	if !ok {
 		return
+	}
+	if r.Owns && (to.kind == AskFitness || to.kind == ConfirmMaster) {
+		to.instance.report(OwnerFitness{to.about, r.Priority, r.Resigns, r.Fitness})
 	}
 	switch p := to.instance; to.kind {
 	case ConfirmMaster:

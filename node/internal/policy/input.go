@@ -3,6 +3,7 @@ package policy
 import (
 	"time"
 
+	"quorate/internal/fitness"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
 	"quorate/vrrp"
@@ -14,6 +15,7 @@ type Input struct {
 	Settings Settings
 	Router   Router
 	Director Director
+	Contest  Contest
 	Lease    Lease
 	Tracks   []vrrp.Tracked
 	// GroupTracks are the Tracks of its whole sync group. They matter only with an override.
@@ -59,11 +61,20 @@ type Router struct {
 
 // Director is the state of this director as a whole.
 type Director struct {
-	CrashLoop   bool // the vrrp worker crashed repeatedly a short time ago
-	SyncPending bool // the kernel may lack connections that other directors have
-	PushStaged  bool // other members may already run the next generation
-	// PendingSince is when SyncPending last began.
-	PendingSince time.Duration
+	CrashLoop  bool // the vrrp worker crashed repeatedly a short time ago
+	PushStaged bool // other members may already run the next generation
+	// UnconfirmedSince is when the director's connections last became fitness.Unconfirmed.
+	UnconfirmedSince time.Duration
+}
+
+// Contest is how this director compares with the owner.
+type Contest struct {
+	Own   fitness.Facts
+	Owner *fitness.Facts // by its own recent answer; nil if there is none
+	// Weakened says that the owner wants to leave, or that its priority has fallen and it has not said why.
+	Weakened bool
+	WaitOver bool // flows_wait has passed since a preemption was first prevented
+	Bounded  bool // the file sets flows_wait
 }
 
 // Lease is what is known of the instance's lease.

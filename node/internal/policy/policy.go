@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/fitness"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
 	"quorate/vrrp"
@@ -92,21 +93,42 @@ func (in *Input) lease() (forbid string, until time.Duration) {
 
 // noPreempt returns why a worse master keeps the VIP for now.
 func (in *Input) noPreempt() string {
-	switch {
+	switch answer := fitness.Judge(&in.Contest.Own, in.Contest.Owner); {
 	case in.Director.CrashLoop: // it would lose the VIP again at the next crash
 		return "this director's vrrp worker crashed repeatedly"
-	case in.Director.SyncPending: // the master's connections would break
-		return "this director has not finished its initial connection sync"
+	case in.Contest.protectsOwner(answer):
+		return "this director " + answer.String()
 	case in.Settings.KeptBy != "": // clients would lose the effect of those changes
 		return in.Settings.KeptBy + " has local changes that this director lacks"
 	}
 	return ""
 }
 
+// protectsOwner reports whether the owner keeps the VIP because this director is not known to be as fit. Only the
+// owner's own word that it is healthy can make that last.
+func (c *Contest) protectsOwner(a fitness.Answer) bool {
+	switch {
+	case a.Verdict == fitness.Fit, c.Weakened:
+		return false
+	case c.Owner == nil: // it may be failing, which is worse than a minor fault here
+		minor := a.Reason == fitness.CheckFails || a.Reason == fitness.LacksServer
+		return !c.WaitOver && (!minor || c.unsynced())
+	case fitness.OwnerFails(c.Owner, &c.Own):
+		return false
+	case a.AboutConnections() && (c.Bounded || c.Owner.Sync == fitness.SyncOff):
+		return !c.WaitOver
+	}
+	return true
+}
+
+func (c *Contest) unsynced() bool {
+	return c.Own.Sync != fitness.SyncOff && c.Own.Sync != fitness.Confirmed
+}
+
 // lackedConnections reports whether this director may have lacked connections some time ago. A doubt that began
 // later is an effect of the owner's silence: a pair then loses the quorum of its connection sync.
 func (in *Input) lackedConnections(ago time.Duration) bool {
-	return in.Director.SyncPending && in.Director.PendingSince <= in.Now-ago
+	return in.Contest.Own.Sync == fitness.Unconfirmed && in.Director.UnconfirmedSince <= in.Now-ago
 }
 
 // override selects a drain, or else the latest failover, or else the takeover from an unreachable

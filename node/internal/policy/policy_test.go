@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/fitness"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
 	"quorate/vrrp"
@@ -32,8 +33,7 @@ func pair(in *Input)         { in.Settings.Members = 1 }
 func standalone(in *Input)   { in.Settings.Members = 0 }
 func grouped(in *Input)      { in.Settings.Group = []string{"A", "B"} }
 func crashLoop(in *Input)    { in.Director.CrashLoop = true }
-func syncPending(in *Input)  { in.Director.SyncPending = true }
-func newDoubt(in *Input)     { in.Director.PendingSince = now }
+func syncPending(in *Input)  { in.Contest.Own.Sync = fitness.Unconfirmed }
 func keptByPeer(in *Input)   { in.Settings.KeptBy = "d2" }
 func pushStaged(in *Input)   { in.Director.PushStaged = true }
 func boosted(in *Input)      { in.Boost = 151 }
@@ -56,6 +56,22 @@ func applied(o event.VIPOrder) fact {
 func quorumLost(mode string) fact {
 	return func(in *Input) { in.Lease.QuorumLost, in.Settings.WithoutQuorum = true, mode }
 }
+
+var someName = fitness.Names{List: []string{"x"}}
+
+func noService(in *Input)    { in.Contest.Own.Services = someName }
+func noServer(in *Input)     { in.Contest.Own.Servers = someName }
+func waitOver(in *Input)     { in.Contest.WaitOver = true }
+func explicitWait(in *Input) { in.Contest.Bounded = true }
+func weakened(in *Input)     { in.Contest.Weakened = true }
+func newDoubt(in *Input)     { in.Director.UnconfirmedSince = now }
+
+func ownerHas(f fitness.Facts) fact {
+	f.Sync = fitness.Confirmed
+	return func(in *Input) { in.Contest.Owner = &f }
+}
+
+var healthyOwner = ownerHas(fitness.Facts{})
 
 func weight(in *Input) {
 	t := vrrp.NewTracker(vrrp.TrackerConfig{Kind: vrrp.TrackInterface, Name: "eth1"})
@@ -159,6 +175,16 @@ func TestPrecedence(t *testing.T) {
 		{"the master has local changes", []fact{keptByPeer}, "no preempt: d2 has local changes that this director lacks"},
 		{"crash loop", []fact{crashLoop}, crashed},
 		{"initial sync", []fact{syncPending}, unsynced},
+		{"a silent owner is protected for a while", []fact{syncPending, waitOver}, ""},
+		{"a healthy owner is protected for ever", []fact{syncPending, waitOver, healthyOwner}, unsynced},
+		{"flows_wait over a healthy owner", []fact{syncPending, waitOver, healthyOwner, explicitWait}, ""},
+		{"flows_wait is only about connections", []fact{noService, waitOver, healthyOwner, explicitWait},
+			"no preempt: this director has too few real servers for x"},
+		{"a fault of both", []fact{noService, ownerHas(fitness.Facts{Services: someName})}, ""},
+		{"a failing owner over fitness", []fact{noService, ownerHas(fitness.Facts{Trackers: someName})}, ""},
+		{"a falling priority over fitness", []fact{noService, weakened}, ""},
+		{"a real server that the owner reaches", []fact{noServer, healthyOwner}, "no preempt: this director cannot reach x"},
+		{"a real server and a silent owner", []fact{noServer}, ""},
 		{"crash loop over initial sync", []fact{crashLoop, syncPending}, crashed},
 		{"failover over nopreempt", []fact{syncPending, given(failover), commit}, unsynced + "; priority 200; claim: order"},
 

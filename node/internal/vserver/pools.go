@@ -95,8 +95,8 @@ func (f *FlowPools) Count(from int, read func([]ipvs.Key) (ipvs.Table, error)) (
 		if ftp[at] { // its data connections would pass for those of a service for all ports
 			p.Ports = slices.DeleteFunc(p.Ports, func(port uint16) bool { return port == 0 })
 		}
-		p.Partial = found[at] < len(page[at].services) ||
-			dialled[at] && (len(p.Ports) == 0 || len(p.Ports) >= maxPoolPorts)
+		p.Absent = found[at] < len(page[at].services)
+		p.Partial = p.Absent || dialled[at] && (len(p.Ports) == 0 || len(p.Ports) >= maxPoolPorts)
 		if slices.Sort(p.Ports); p.Partial || !dialled[at] {
 			p.Ports = nil
 		}

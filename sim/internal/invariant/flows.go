@@ -9,6 +9,7 @@ import (
 
 	"quorate/cluster/flows"
 	"quorate/config"
+	"quorate/ipvs"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/wire"
 )
@@ -130,6 +131,7 @@ func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
 	for _, c := range owner.Flows() {
 		switch o, ok := h.Flow(c.Client, c.Virtual); {
 		case !due(c) || !c.SyncedEstablished || !c.Active:
+		case !h.balancesTo(c): // expire_nodest_conn has dropped it, and the director is unfit
 		case !ok || o.Server != c.Server:
 			return fmt.Sprintf("%s has no IPVS entry for the connection from %v to %v (real server %v)",
 				h.Name(), c.Client, c.Virtual, c.Server)
@@ -153,6 +155,13 @@ func (h *Host) configures(server netip.Addr) bool {
 	return slices.ContainsFunc(h.Config().VirtualServers, func(v *config.VirtualServer) bool {
 		return slices.ContainsFunc(v.Servers(), func(a netip.AddrPort) bool { return a.Addr() == server })
 	})
+}
+
+// balancesTo reports whether a connection's real server is in the director's table.
+func (h *Host) balancesTo(f kernel.Flow) bool {
+	table, _ := h.IPVSTable()
+	e, _ := table.Get(ipvs.Key{Protocol: ipvs.TCP, Addr: f.Virtual.Addr(), Port: f.Virtual.Port()})
+	return slices.ContainsFunc(e.Destinations, func(d ipvs.Destination) bool { return d.AddrPort() == f.Server })
 }
 
 // hadTwo reports whether a VIP had two owners in the last minute, which is how long connections

@@ -15,7 +15,8 @@ import (
 // S5: whenever a checker worker is idle, the IPVS table matches its configuration and probe results.
 // A virtual server has exactly the real servers whose checks are all up, with their weights. A failed
 // server is removed or, with inhibit_on_failure, has weight 0. Below its quorum, a virtual server has
-// only its sorry server, if it has one. Once the world has been undisturbed for as long as a check
+// only its sorry server, if it has one. While a link to real servers is down, and for linkGrace afterwards,
+// a server that would be removed may stay with weight 0. Once the world has been undisturbed for as long as a check
 // needs, the table also matches which real servers really answer.
 //
 // The verdicts are computed here independently of the code under test, by keepalived's rules: the
@@ -35,8 +36,10 @@ type Services struct {
 	down     []node.ProbeID                 // failed checks inherited from the previous worker
 	left     []ipvs.Key                     // services inherited from the previous worker
 	members  node.Members
-	failed   bool   // the kernel has refused an operation
-	reported string // the last violation logged
+	linkDown bool
+	linkUpAt time.Duration // the last time that all links had returned; 0: never
+	failed   bool          // the kernel has refused an operation
+	reported string        // the last violation logged
 }
 
 type checkState struct {
@@ -66,6 +69,12 @@ func (o *Services) Saw(now time.Duration, ev node.Event) {
 	switch ev := ev.(type) {
 	case node.Members:
 		o.members = ev
+	case node.Uplinks:
+		down := slices.ContainsFunc(ev.List, func(l node.Uplink) bool { return !l.Up })
+		if o.linkDown && !down {
+			o.linkUpAt = now
+		}
+		o.linkDown = down
 	case node.Published:
 		o.heard(now, ev)
 	case node.RecoveredServices:
@@ -90,6 +99,13 @@ func (o *Services) Saw(now time.Duration, ev node.Event) {
 	case node.TableRead:
 		o.failed = false
 	}
+}
+
+const linkGrace = 35 * time.Second
+
+// retains reports whether failed real servers may stay in the table.
+func (o *Services) retains() bool {
+	return o.linkDown || o.linkUpAt != 0 && o.host.Mono() <= o.linkUpAt+linkGrace
 }
 
 // Probing records that a probe has started, so its result counts.
@@ -280,6 +296,8 @@ type verdicts struct {
 	up   func(*config.RealServer) bool
 	lost func(*config.VirtualServer) (lost, known bool)
 	here func(netip.Addr) bool // the director has the address
+	// retains says that any real server may stay with weight 0.
+	retains bool
 }
 
 // differs describes how a table deviates from a configuration, or returns "".
@@ -350,7 +368,7 @@ func wrongServers(v *config.VirtualServer, e ipvs.Entry, is verdicts, sorry bool
 	}
 	for _, r := range v.RealServers {
 		if wrong := compare(netip.AddrPortFrom(r.Addr.V, port(r.LBKind.V, r.Port.V)), is.up(r) && !sorry,
-			r.InhibitOnFailure.V, r.Weight.V); wrong != "" {
+			r.InhibitOnFailure.V || is.retains, r.Weight.V); wrong != "" {
 			return wrong
 		}
 	}
@@ -382,7 +400,7 @@ func (o *Services) Idle() {
 		}
 	}
 	wrong := differs(o.conf, table,
-		verdicts{o.up, func(v *config.VirtualServer) (bool, bool) { return o.lost[v], true }, h.Local})
+		verdicts{o.up, func(v *config.VirtualServer) (bool, bool) { return o.lost[v], true }, h.Local, o.retains()})
 	if wrong != o.reported && wrong != "" {
 		o.checker.violate(balanced, "the IPVS table on %s %s", h.Name(), wrong)
 	}
@@ -444,7 +462,7 @@ func (j *Checker) compareWithServers(h *Host, table ipvs.Table) string {
 		lost = sum == 0 || sum < v.Quorum.V-v.Hysteresis.V
 		// Within the hysteresis, the result depends on the history.
 		return lost, lost || all || sum >= v.Quorum.V+v.Hysteresis.V
-	}, h.Local})
+	}, h.Local, h.services.retains()})
 	if unknown {
 		return ""
 	}

@@ -18,6 +18,7 @@ import (
 // lc, wlc, sh and mh (with other hashes than Linux). Others fall back to wlc, with one warning.
 // Ties may be broken differently than in Linux, where the order depends on the table's history.
 type ipvsState struct {
+	ipvsSettings
 	mem       ipvstest.Memory
 	table     ipvs.Table // a copy of mem's
 	history   []TableAt
@@ -32,7 +33,6 @@ type ipvsState struct {
 	maglevs     map[ipvs.Key]*maglev
 	lastWeights map[destKey]int
 	timeouts    ipvs.Timeouts         // 0: the default
-	sloppy      bool                  // sloppy_tcp
 	packets     map[netip.Addr]uint64 // by VIP
 }
 
@@ -102,9 +102,6 @@ func (k *Kernel) useIPVS() *ipvsState {
 	return k.lvs
 }
 
-// SetSloppyTCP sets whether packets other than a SYN can create a connection.
-func (k *Kernel) SetSloppyTCP(on bool) { k.useIPVS().sloppy = on }
-
 // SetTimeouts sets the timeouts of connections. Zero selects the default.
 func (k *Kernel) SetTimeouts(t ipvs.Timeouts) { k.useIPVS().timeouts = t }
 
@@ -136,21 +133,6 @@ func (k *Kernel) ApplyIPVS(ops []ipvs.Op) error {
 	l.mem.Log = nil
 	l.history = append(l.history, TableAt{k.now(), l.table})
 	return err
-}
-
-// expireRemoved models expire_nodest_conn where it matters: with sloppy_tcp, the next packet of a removed real
-// server's connection is scheduled again.
-func (k *Kernel) expireRemoved(ops []ipvs.Op) {
-	for _, op := range ops {
-		if !k.lvs.sloppy || op.Kind != ipvs.DeleteDestination {
-			continue
-		}
-		for _, c := range k.lvs.conns {
-			if c.dest == (destKey{op.Service.Key, op.Destination.AddrPort()}) {
-				k.expire(c)
-			}
-		}
-	}
 }
 
 // find returns the service for a destination. A service with port 0 matches every port.
@@ -317,9 +299,7 @@ func (k *Kernel) schedule(e ipvs.Entry, client netip.AddrPort) (ipvs.Destination
 		}
 		key = templateKey{e.Service.Key, netip.PrefixFrom(client.Addr(), bits).Masked().Addr()}
 		if t := l.templates[key]; t != nil && now < t.until {
-			// A server of weight 0 keeps its clients (expire_quiescent_template 0); one that was
-			// removed does not.
-			if d, ok := destination(e, t.dest); ok {
+			if d, ok := destination(e, t.dest); ok && (d.Weight > 0 || !l.expireQuiescent) {
 				t.until = now + e.Service.Persistence
 				k.syncTemplate(key, t)
 				return d, true

@@ -127,7 +127,7 @@ func countOf(n api.SyncNode, since uint64) (k kernelCount, working bool) {
 
 func inSync(n api.SyncNode) bool {
 	return n.Off == "" && n.Joined && n.Caught && n.Scan == nil && !n.Stalled && !n.Again && !n.Unconfirmed &&
-		n.Missing() == 0
+		n.Missing() == 0 && n.Paused == "" && !n.Absent.IsValid()
 }
 
 func showCounters(tw io.Writer, list []kernelCount) {

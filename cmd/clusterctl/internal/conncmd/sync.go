@@ -92,7 +92,7 @@ func showSync(w io.Writer, s *api.Sync) {
 		}
 	}
 	if slices.ContainsFunc(s.Nodes, func(n api.SyncNode) bool { return n.Unconfirmed }) &&
-		!slices.ContainsFunc(s.Nodes, func(n api.SyncNode) bool { return n.Scan != nil && !n.Stalled }) {
+		!slices.ContainsFunc(s.Nodes, func(n api.SyncNode) bool { return n.Scan != nil && !n.Stalled || n.Paused != "" }) {
 		console.Say(w, "If this lasts, clusterctl status names the cause. Often a firewall drops traffic on lo.\n")
 	}
 	showExcluded(w, excludedOf(s))
@@ -137,12 +137,16 @@ func kernelState(n api.SyncNode) string {
 		return "not syncing: " + n.Node + " has just started or cannot reach the other directors"
 	case !n.Caught:
 		return "initial sync"
+	case n.Paused != "":
+		return fmt.Sprintf("paused, at least %s not synced: %s", api.Plural(n.AtRisk, "connection"), n.Paused)
 	case n.Stalled && n.AtRisk > 0:
 		return fmt.Sprintf("has stopped reporting: at least %s not synced", api.Plural(n.AtRisk, "connection"))
 	case n.Stalled:
 		return "does not respond to markers"
 	case n.Missing() > 0:
 		return fmt.Sprintf("lacks %s; repairing", api.Plural(n.Missing(), "connection"))
+	case n.Absent.IsValid():
+		return fmt.Sprintf("cannot hold the connections to %v, which is out of service here", n.Absent)
 	case n.Scan != nil:
 		return fmt.Sprintf("looking for unsynced connections: %d read, %d found", n.Scan.Read, n.Scan.Missing)
 	case n.Again:

@@ -55,9 +55,9 @@ func Drain(c *cli.Session) *cobra.Command {
 		Use: "drain NODE", Short: "move all VIPs off a director for maintenance",
 		SuggestFor: []string{"maintenance"},
 		Args:       m.nodeArg, ValidArgsFunction: c.CompleteArg(cli.MemberNames),
-		Long: `Put a director into maintenance mode. The next director in priority order takes
-over its VIPs. The VIPs stay reachable, because the drained director serves them
-until the takeover. The drained director's other functions keep running.
+		Long: `Put a director into maintenance mode. The fittest director with the highest
+priority takes over its VIPs. The VIPs stay reachable, because the drained
+director serves them until the takeover. Its other functions keep running.
 
 The drain lasts until undrain and survives restarts. A drained director takes a
 VIP only if no other director is available. In VRRP terms, it sends priority 0
@@ -87,7 +87,7 @@ status 0 if you add --force.`,
 	m.add(cmd)
 	c.LocalFlag(cmd, &m.req.Local)
 	cmd.Flags().BoolVar(&m.req.Force, "force", false,
-		"drain even if no other director appears able to take over the VIPs")
+		"drain even if no other director appears able to serve the VIPs")
 	return cmd
 }
 
@@ -145,7 +145,8 @@ database over instead.`,
 	}
 	m.add(cmd)
 	cmd.Flags().StringVar(&m.req.Node, "to", "",
-		"`name` of the new owner (default: the next director in priority order)")
+		"`name` of the new owner (default: the next in line)")
+	cmd.Flags().BoolVar(&m.req.Force, "force", false, "move the VIP even if the new owner would fail clients")
 	cmd.Flags().BoolVar(&m.req.Undo, "undo", false, "end the override that moved the VIP")
 	c.CompleteFlag(cmd, "to", cli.MemberNames)
 	return cmd
@@ -173,6 +174,12 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	plan, err := cl.Move(ctx, m.req)
 	if err != nil {
 		return err
+	}
+	for _, mv := range plan.Moves {
+		if mv.Unfit != "" {
+			console.Say(c.Err, "warning: %s may serve %s worse than %s: it %s\n", mv.To, console.Name(mv.Instance),
+				mv.From, console.Clean(mv.Unfit))
+		}
 	}
 	if len(plan.Moves) > 0 && !m.yes && !m.req.Undo { // confirming an override also confirms its undo
 		effects := append(m.lines(plan.Moves, "moves"), sourcenat.List(plan.SourceNAT).Lines()...)
@@ -266,8 +273,9 @@ func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string,
 	case len(answer.Moves)+len(answer.Routes) > 0:
 		console.Say(w, "done after %.1f s\n", took.Seconds())
 	case m.req.Undo:
-		console.Say(w, "no VIP moves back. This is expected with nopreempt, or if the current owner has an "+
-			"equal or higher priority, or local changes. To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
+		console.Say(w, "no VIP moves back. This is expected with nopreempt or preempt_below, or if the current owner "+
+			"has an equal or higher priority, is fitter, or has local changes; see clusterctl status. "+
+			"To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
 	}
 }
 

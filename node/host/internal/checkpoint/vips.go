@@ -34,6 +34,7 @@ type VIPs struct {
 	signed   atomic.Pointer[map[string]time.Duration] // node.Recovered.Signed, saved with the list
 	backups  atomic.Pointer[[]string]                 // node.Recovered.Backups, likewise
 	scripts  atomic.Pointer[map[string]bool]          // node.Recovered.Scripts, likewise
+	vmacs    atomic.Pointer[[]node.VMAC]              // node.Recovered.VMACs, likewise
 }
 
 const beatSize = 8 // bytes of an instant
@@ -51,6 +52,7 @@ type heldFile struct {
 	Signed  map[string]time.Duration `json:"signed,omitempty"`
 	Backups []string                 `json:"backups,omitempty"`
 	Scripts map[string]bool          `json:"scripts,omitempty"`
+	VMACs   []node.VMAC              `json:"vmacs,omitempty"`
 }
 
 // Open opens the checkpoint in a run directory.
@@ -96,7 +98,8 @@ func (c *VIPs) Recover() (node.Recovered, error) {
 	}
 	c.left = h.Table
 	c.signed.Store(&h.Signed)
-	found := node.Recovered{Held: h.Held, Signed: h.Signed, Leases: c.leases.read()}
+	c.vmacs.Store(&h.VMACs)
+	found := node.Recovered{Held: h.Held, Signed: h.Signed, Leases: c.leases.read(), VMACs: h.VMACs}
 	if supervisor.AfterUpgrade() { // after any other gap, the scripts may have missed a change
 		found.Backups = h.Backups
 	}
@@ -138,6 +141,9 @@ func (c *VIPs) Save(held []node.Held) error {
 	if scripts := c.scripts.Load(); scripts != nil {
 		f.Scripts = *scripts
 	}
+	if vmacs := c.vmacs.Load(); vmacs != nil {
+		f.VMACs = *vmacs
+	}
 	return supervisor.ReplaceJSON(c.path(), f)
 }
 
@@ -154,6 +160,12 @@ func (c *VIPs) SetTable(name string) (previous string) {
 	previous, c.left = c.left, ""
 	c.table.Store(&name)
 	return previous
+}
+
+// SetVMACs records the virtual interfaces.
+func (c *VIPs) SetVMACs(list []node.VMAC) {
+	c.vmacs.Store(&list)
+	c.dirty = true
 }
 
 // MarkDirty records that the held addresses have changed.

@@ -49,7 +49,9 @@ func (w *worker) Act(a node.Action) {
 		w.sync.Share(a)
 	case node.RoutingAction:
 		w.actRouting(a.Action)
-	case node.Programmed, node.TableBarrier: // after the preceding table changes
+	case node.Fitness: // after the preceding table changes
+		w.table.Do(func(ipvs.Backend) { w.loop.Post(surveyed(a)) })
+	case node.Programmed, node.TableBarrier: // likewise
 		w.table.Do(func(ipvs.Backend) { w.loop.Post(a) })
 	case node.RememberServices:
 		// With many services, a change of check results alone is saved once a second, because the
@@ -158,6 +160,11 @@ func (w *worker) Input(v any) {
 		w.vipsChanged()
 	case loop.Hello:
 		w.sync.Greet()
+		w.fitness.sent = nil
+		w.tellFitness()
+	case surveyed:
+		w.fitness.servers = v
+		w.tellFitness()
 	case supervisor.Flows:
 		w.sync.Receive(v)
 	case node.Programmed:

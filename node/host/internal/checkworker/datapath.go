@@ -3,6 +3,7 @@ package checkworker
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/config"
@@ -24,27 +25,35 @@ const (
 	// Large firewalls and connection tables are expensive to read.
 	examineShare, examineAtLeast = 100, 5 * time.Minute
 	maxFindings                  = 10
+	// serverFault is the check whose findings are about a real server, and not about this host.
+	serverFault = "unanswered"
 )
 
-// dataPath watches the path of client traffic. It only reports.
+// dataPath watches the path of client traffic.
 type dataPath struct {
 	devices            map[netip.Addr]string // the interface of each VIP
+	instances          map[netip.Addr]string // of each VIP
 	tracker            pathcheck.Tracker
 	probing            int // probes in progress
 	probeAt, examineAt time.Duration
-	examining          bool
-	findings           []node.Condition
+	// reportFrom keeps the findings of a host that is still booting out of the status. They count for its fitness at
+	// once, because it would preempt within seconds.
+	reportFrom time.Duration
+	examining  bool
+	findings   []node.Condition
+	blocks     []doctor.Finding // the findings that make this host unfit
 }
 
 func (d *dataPath) configure(c *config.Config) {
-	d.devices = map[netip.Addr]string{}
+	d.devices, d.instances = map[netip.Addr]string{}, map[netip.Addr]string{}
 	for _, in := range c.Instances {
 		for _, a := range in.Addresses() {
 			d.devices[a.Prefix.Addr()] = cmp.Or(a.Dev, in.Interface.V)
+			d.instances[a.Prefix.Addr()] = in.Name
 		}
 	}
-	if d.examineAt == 0 {
-		d.examineAt = clock.Instant() + examineEvery
+	if d.reportFrom == 0 {
+		d.reportFrom = clock.Instant() + examineEvery
 	}
 }
 
@@ -61,8 +70,11 @@ func (w *worker) watchDataPath() {
 			go w.probePath(d.devices[p.Target.Addr()], p)
 		}
 	}
-	if !cfg.Cluster.ChecksPath() || len(cfg.VirtualServers) == 0 {
-		d.findings = nil
+	if !cfg.Cluster.ChecksPath() || len(cfg.VirtualServers)+len(cfg.Cluster.Probes) == 0 {
+		if d.findings = nil; d.blocks != nil {
+			d.blocks = nil
+			w.tellFitness()
+		}
 	} else if now >= d.examineAt && !d.examining {
 		d.examining = true
 		go w.examinePath(cfg)
@@ -114,7 +126,11 @@ func (w *worker) examinePath(cfg *config.Config) {
 		if len(d.findings) > 0 {
 			began = d.findings[0].SinceAt
 		}
-		d.findings = nil
+		d.blocks = slices.DeleteFunc(slices.Clone(found), func(f doctor.Finding) bool { return f.Check == serverFault })
+		w.tellFitness()
+		if d.findings = nil; now < d.reportFrom {
+			return
+		}
 		for _, f := range found[:min(len(found), maxFindings)] {
 			d.findings = append(d.findings, node.Condition{Kind: node.EventPathFinding, Case: vrrp.Case(f.Check), Text: f.Found,
 				Todo: "clusterctl doctor shows the fix", SinceAt: began})

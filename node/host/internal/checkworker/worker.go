@@ -53,6 +53,7 @@ type worker struct {
 	sync       *syncpipe.Manager // nil without a cluster
 	vips       vips
 	path       dataPath
+	fitness    fitnessReport
 	bgp        bgp
 	checkpoint node.RememberServices
 	unsaved    bool // checkpoint is newer than its file
@@ -220,5 +221,8 @@ func (w *worker) Housekeep() {
 	w.saveCheckpoint()
 	w.vips.findMissing()
 	w.watchDataPath()
+	if w.fitness.sent == nil {
+		w.tellFitness()
+	}
 	w.housekeepBGP()
 }

@@ -47,6 +47,9 @@ func (w *worker) Act(a node.Action) {
 		w.change(a.Op)
 	case node.VMACs:
 		w.vmacs.set(a.List)
+		if w.checkpoint != nil {
+			w.checkpoint.SetVMACs(a.List)
+		}
 		w.install.VMACs(a.List)
 	case node.Refuse:
 		w.install.Refuse(a.Addrs)

@@ -36,6 +36,8 @@ func (w *worker) Message(m supervisor.Message) {
 		w.peers.replied(m.Testimony)
 	case m.Kind == supervisor.KindLeases && m.Holding != nil:
 		w.loop.Post(node.Leases{Holding: *m.Holding})
+	case m.Kind == supervisor.KindFitness && m.Fitness != nil:
+		w.loop.Post(*m.Fitness)
 	case m.Kind == supervisor.KindBehind:
 		w.loop.Post(node.CatchUp{})
 	case m.Kind == supervisor.KindAsk && len(m.Question.Witness) > 0:

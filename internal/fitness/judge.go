@@ -1,0 +1,124 @@
+package fitness
+
+import "cmp"
+
+// Verdict is the short form of an Answer.
+type Verdict string
+
+// Verdicts. Unknown never counts as Fit.
+const (
+	Fit     Verdict = "fit"
+	Unfit   Verdict = "unfit"
+	Unknown Verdict = "unknown"
+)
+
+// Reason is why a director is not known to be fit.
+type Reason string
+
+// Reasons, the gravest first.
+const (
+	HostFault        Reason = "host"
+	NoService        Reason = "service"
+	LacksConnections Reason = "connections"
+	CheckFails       Reason = "check"
+	LacksOthers      Reason = "other-connections"
+	LacksServer      Reason = "server"
+	SyncUnconfirmed  Reason = "sync"
+	Unreported       Reason = "unreported" // the director runs an older release
+)
+
+// Answer says whether a director would serve an instance as well as its owner.
+type Answer struct {
+	Verdict Verdict `json:"verdict"`
+	Reason  Reason  `json:"reason,omitempty"`
+	Subject string  `json:"subject,omitempty"` // the check, virtual server or real server, if it is known
+}
+
+// Judge compares a candidate with the owner. Either is nil if its facts are not known.
+func Judge(candidate, owner *Facts) Answer {
+	if candidate == nil {
+		return Answer{Unknown, Unreported, ""}
+	}
+	contrast, theirs := Unfit, owner
+	if owner == nil { // it may have the same fault
+		contrast, theirs = Unknown, &Facts{}
+	}
+	if name, found := candidate.Host.beyond(theirs.Host); found {
+		return Answer{contrast, HostFault, name}
+	}
+	if name, found := candidate.Services.beyond(theirs.Services); found {
+		return Answer{contrast, NoService, name}
+	}
+	server, lacksServer := candidate.Servers.beyond(theirs.Servers)
+	switch {
+	case candidate.Sync == Missing:
+		return Answer{Unfit, LacksConnections, ""}
+	case candidate.Check != "" && theirs.Check == "":
+		return Answer{contrast, CheckFails, candidate.Check}
+	case candidate.Sync == Incomplete:
+		return Answer{Unfit, LacksOthers, ""}
+	case lacksServer && candidate.Servers.Len() >= theirs.Servers.Len():
+		return Answer{contrast, LacksServer, server}
+	case candidate.Sync == Unconfirmed:
+		return Answer{Unknown, SyncUnconfirmed, ""}
+	}
+	return Answer{Verdict: Fit}
+}
+
+// OwnerFails reports whether the owner has a fault that the candidate lacks, and that is a reason to move a VIP or
+// costs clients. Such an owner is never protected, whatever the candidate's own faults are.
+func OwnerFails(owner, candidate *Facts) bool {
+	_, tracker := owner.Trackers.beyond(candidate.Trackers)
+	_, host := owner.Host.beyond(candidate.Host)
+	_, service := owner.Services.beyond(candidate.Services)
+	return tracker || host || service
+}
+
+// FailsClients reports whether the director is known to fail clients that the owner serves. A failed check is not
+// enough, because it may be a preference, and neither is one real server, which the owner may not have checked yet.
+func (a Answer) FailsClients() bool {
+	return a.Verdict == Unfit && (a.Reason == HostFault || a.Reason == NoService || a.Reason == LacksConnections)
+}
+
+// AboutConnections reports whether the reason is connection sync.
+func (a Answer) AboutConnections() bool {
+	return a.Reason == LacksConnections || a.Reason == LacksOthers || a.Reason == SyncUnconfirmed
+}
+
+// Protects reports whether an owner keeps its VIP from a candidate for as long as their facts stay the same.
+func Protects(owner, candidate *Facts) bool {
+	return Judge(candidate, owner).Verdict == Unfit && !OwnerFails(owner, candidate)
+}
+
+// Fitter reports whether a is the better successor of two backups: b would not preempt it.
+func Fitter(a, b *Facts) bool {
+	theirs := Judge(b, a)
+	return theirs.Verdict != Fit && Judge(a, b).Reason != theirs.Reason && !OwnerFails(a, b) &&
+		(theirs.Verdict == Unfit || Judge(a, b).Verdict == Fit)
+}
+
+// String is a phrase that follows the director's name: "has no real server for tcp 192.0.2.1:80".
+func (a Answer) String() string {
+	switch a.Reason {
+	case HostFault:
+		if a.Subject == NoIPVS {
+			return "has no IPVS in its kernel"
+		}
+		return "would drop client traffic (doctor's check " + cmp.Or(a.Subject, "of the host") + " fails)"
+	case NoService:
+		return "has too few real servers for " + cmp.Or(a.Subject, "a virtual server")
+	case LacksConnections:
+		return "lacks some of the owner's connections"
+	case CheckFails:
+		return "fails its check " + a.Subject
+	case LacksOthers:
+		return "lacks some connections of other VIPs"
+	case LacksServer:
+		return "cannot reach " + cmp.Or(a.Subject, "some real servers")
+	case SyncUnconfirmed:
+		return "has not finished its initial connection sync"
+	case Unreported:
+		return "runs a release that does not report its fitness"
+	}
+	return "is fit"
+}

@@ -1,0 +1,165 @@
+package directors
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/internal/fitness"
+	"quorate/internal/forecast"
+	"quorate/node"
+	"quorate/vrrp"
+)
+
+// Drain is for an order without an instance. It returns the orders that count from then on and what
+// they move. With force a director is drained although nobody is known who could take its
+// addresses: it keeps them until somebody does. force also implies Insist.
+func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error) {
+	from, err := d.director(o.Node)
+	if err != nil {
+		return nil, nil, err
+	}
+	d.Insist = d.Insist || force
+	moves, orders := []Move{}, append(d.without(func(old node.VIPOrder) bool { return old.Node == o.Node }), o)
+	for _, in := range from.Instances {
+		if in.Base == vrrp.PriorityOwner {
+			return nil, nil, refuse("first lower that priority to 254 or less, and push the configuration",
+				"%s is the address owner (priority 255) of %s, so VRRP cannot move the VIP to "+
+					"another director",
+				from.Name, in.Name)
+		}
+		if in.State != vrrp.Master.String() || d.pinned(in, o.Node) {
+			continue
+		}
+		to, why := d.beside(in, o.Node), ""
+		if to == "" {
+			to, why, orders = d.successor(in, o, orders)
+		}
+		if to == "" && !force {
+			return nil, nil, refuse("make another director available, or use --force (for example, if the "+
+				"backup runs keepalived). With --force, "+d.forced(in.Name, from.Name),
+				"no other director can take %s from %s%s", in.Name, from.Name, why)
+		}
+		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
+		if to != "" {
+			if m, err = d.move(in.Name, from.Name, to); err != nil {
+				return nil, nil, err
+			}
+			m.VIPs = in.VIPs
+		}
+		moves = append(moves, m)
+	}
+	if err := d.checkRoutes(from, moves); err != nil && !force {
+		return nil, nil, err
+	}
+	return orders, moves, nil
+}
+
+// steerFor is how long a drain overrides the priorities in favour of a fitter director. Afterwards the less fit one
+// does not preempt it.
+const steerFor = 10 * time.Second
+
+// successor returns the director that gets an instance of a drained one, or why there is none. The election would
+// choose by priority, so a fitter director gets a brief failover, which is added to orders.
+func (d All) successor(in node.InstanceStatus, drain node.VIPOrder,
+	orders []node.VIPOrder) (to, why string, _ []node.VIPOrder) {
+	backups, why := d.backups(in, drain.Node)
+	if len(backups) == 0 {
+		return "", why, orders
+	}
+	elected, fittest := forecast.ByPriority(backups, in.Name)[0], forecast.Line(backups, in.Name)[0]
+	// An older release would preempt again, and a local drain cannot reach other directors.
+	if fittest.Name == elected.Name || elected.Instance(in.Name).Fitness == nil || drain.Local {
+		return elected.Name, "", orders
+	}
+	if slices.ContainsFunc(orders, func(o node.VIPOrder) bool { return steers(o, drain) && d.about(in.Name)(o) }) {
+		return fittest.Name, "", orders // with another instance of its sync group
+	}
+	steer := node.VIPOrder{Node: fittest.Name, By: drain.By, Time: drain.Time, Until: drain.Time.Add(steerFor),
+		Why: "the fittest director when " + drain.Node + " was drained"}
+	d.Orders, d.Insist = orders, true
+	steered, _, err := d.Failover(in.Name, steer)
+	if err != nil {
+		return elected.Name, "", orders
+	}
+	return fittest.Name, "", steered
+}
+
+// steers reports whether an override is the brief failover that came with a drain.
+func steers(o, drain node.VIPOrder) bool {
+	return !o.Drains() && o.Time.Equal(drain.Time) && o.Until.Equal(drain.Time.Add(steerFor))
+}
+
+// move describes a planned move. Unless the operator insists, it refuses a new owner that would fail clients.
+func (d All) move(instance, from, to string) (Move, error) {
+	owner, successor := d.status(from), d.status(to)
+	in := successor.Instance(instance)
+	m := Move{Instance: instance, VIPs: in.VIPs, From: from, To: to, Lowered: in.Lowered,
+		Back: forecast.Returns(owner, successor, instance)}
+	answer := forecast.Fitness(successor, owner, instance)
+	if answer.FailsClients() && !d.Insist && in.State != vrrp.Master.String() {
+		return m, refuse("to see what to fix, run clusterctl status and clusterctl doctor "+shellescape.Quote(to)+
+			". To move the VIP anyway, add --force", "%s would fail clients of %s that %s serves: it %v",
+			to, instance, from, answer)
+	}
+	if answer.Verdict == fitness.Unfit {
+		m.Unfit = answer.String()
+	}
+	return m, nil
+}
+
+// forced says what a forced drain does to an instance. A drained backup answers the owner's priority 0 like any
+// other, and both then have priority 1.
+func (d All) forced(instance, owner string) string {
+	var drained []string
+	for _, x := range d.List {
+		if i := d.instance(x.Name, instance); i != nil && i.State == vrrp.Backup.String() && d.drained(x.Name, *i) {
+			drained = append(drained, x.Name)
+		}
+	}
+	if len(drained) > 0 {
+		return "the VIPs may stay on " + owner + " or move to the drained " + strings.Join(drained, " or ") +
+			", because all drained directors have the same priority"
+	}
+	return owner + " keeps the VIPs until a backup takes over"
+}
+
+func (d All) drained(name string, in node.InstanceStatus) bool {
+	return drainedLocally(in) ||
+		slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() })
+}
+
+func drainedLocally(in node.InstanceStatus) bool { return in.Order != nil && in.Order.Local }
+
+// Undrain ends a drain.
+func (d All) Undrain(name string) ([]node.VIPOrder, []Move, error) {
+	isDrain := func(o node.VIPOrder) bool { return o.Node == name && o.Drains() }
+	ends := func(o node.VIPOrder) bool {
+		at := slices.IndexFunc(d.Orders, isDrain)
+		return isDrain(o) || at >= 0 && steers(o, d.Orders[at])
+	}
+	rest := d.without(ends)
+	to, err := d.director(name)
+	if err != nil && len(rest) == len(d.Orders) { // after a restore, a drain can name a future member
+		return nil, nil, err
+	}
+	if len(rest) == len(d.Orders) && (to.DrainedLocally || slices.ContainsFunc(to.Instances, drainedLocally)) {
+		return nil, nil, refuse("on "+name+": clusterctl undrain --local "+shellescape.Quote(name),
+			"%s was drained with --local", name)
+	}
+	if len(rest) == len(d.Orders) {
+		return nil, nil, refuse("clusterctl status shows which directors are drained",
+			"%s is not drained", name)
+	}
+	moves := []Move{}
+	undrained := d.status(name).Without(func(o node.VIPOrder) bool { return o.Drains() })
+	for _, in := range to.Instances {
+		_, owner, err := d.owned(in.Name)
+		if err == nil && forecast.Preempts(undrained, d.status(owner.node).Without(ends), in.Name) == forecast.None {
+			moves = append(moves, Move{Instance: in.Name, VIPs: in.VIPs, From: owner.node, To: name})
+		}
+	}
+	return rest, moves, nil
+}

@@ -1,0 +1,56 @@
+package directors
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"quorate/internal/fitness"
+	"quorate/node"
+)
+
+// impaired returns three directors, of which the named ones have the given faults.
+func impaired(faults fitness.Facts, names ...string) All {
+	return three(func(name string, in *node.InstanceStatus) {
+		if in.Fitness = new(fitness.Facts); strings.Contains(strings.Join(names, " "), name) {
+			in.Fitness = &faults
+		}
+	})
+}
+
+func TestDrainChoosesTheFittest(t *testing.T) {
+	one := fitness.Names{List: []string{"a"}}
+	drain := node.VIPOrder{Node: "d1", Time: time.Unix(1000, 0)}
+	for _, c := range []struct {
+		name    string
+		all     All
+		force   bool
+		to      string // empty: refused
+		warning string
+		orders  int
+	}{
+		{"all fit", impaired(fitness.Facts{}), false, "d2", "", 1},
+		{"the next lacks connections", impaired(fitness.Facts{Sync: fitness.Missing}, "d2"), false, "d3", "", 2},
+		{"the next is unconfirmed", impaired(fitness.Facts{Sync: fitness.Unconfirmed}, "d2"), false, "d3", "", 2},
+		{"a service is dead for all", impaired(fitness.Facts{Services: one}, "d1", "d2", "d3"), false, "d2", "", 1},
+		{"both lack a server", impaired(fitness.Facts{Servers: one}, "d2", "d3"), false, "d2", "cannot reach a", 1},
+		{"both have a firewall", impaired(fitness.Facts{Host: one}, "d2", "d3"), false, "", "", 0},
+		{"forced", impaired(fitness.Facts{Host: one}, "d2", "d3"), true, "d2", "would drop client traffic", 1},
+	} {
+		orders, moves, err := c.all.Drain(drain, c.force)
+		if (err != nil) != (c.to == "") || len(orders) != c.orders {
+			t.Errorf("%s: got %+v, %v", c.name, orders, err)
+			continue
+		}
+		for _, m := range moves {
+			if m.To != c.to || !strings.HasPrefix(m.Unfit, c.warning) || (m.Unfit == "") != (c.warning == "") {
+				t.Errorf("%s: got %+v", c.name, m)
+			}
+		}
+		if c.all.Orders = orders; err == nil {
+			if left, _, err := c.all.Undrain("d1"); err != nil || len(left) > 0 {
+				t.Errorf("%s: undrain leaves %+v, %v", c.name, left, err)
+			}
+		}
+	}
+}

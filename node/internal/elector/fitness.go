@@ -1,0 +1,141 @@
+package elector
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/config"
+	"quorate/internal/fitness"
+	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
+	"quorate/node/internal/policy"
+	"quorate/vrrp"
+)
+
+// fitness returns this director's facts for an instance and its sync group.
+func (i *instance) fitness(e *Elector) fitness.Facts {
+	f := e.fitness.Instances[fitness.Every]
+	lacks := slices.Contains(e.fitness.Lacking, netip.Addr{})
+	for _, m := range i.movesWith() {
+		f.Add(e.fitness.Instances[m.cfg.Name])
+		f.Trackers.Add(m.own.failing...)
+		if at := slices.IndexFunc(m.own.tracks, vrrp.Tracked.CheckFails); at >= 0 && f.Check == "" {
+			f.Check = m.own.tracks[at].Config().Name
+		}
+		lacks = lacks || slices.ContainsFunc(m.all,
+			func(a config.Address) bool { return slices.Contains(e.fitness.Lacking, a.Prefix.Addr()) })
+	}
+	switch {
+	case !e.sync.enabled:
+	case e.syncWait() == 0: // the file says that connections do not matter
+	case lacks:
+		f.Sync = fitness.Missing
+	case len(e.fitness.Lacking) > 0:
+		f.Sync = fitness.Incomplete
+	case e.sync.pending:
+		f.Sync = fitness.Unconfirmed
+	default:
+		f.Sync = fitness.Confirmed
+	}
+	return f
+}
+
+func (e *Elector) setFitness(ev event.Fitness) {
+	e.fitness = ev.Report
+	e.fitnessChanges++
+	// The kernel dropped the connections of a real server while that was out of its table.
+	if slices.ContainsFunc(e.instances, (*instance).mayPreemptSoon) {
+		e.beginSync()
+	}
+	e.constrainAll()
+}
+
+// mayPreemptSoon reports whether the instance outranks its owner, or has not heard one yet.
+func (i *instance) mayPreemptSoon() bool {
+	return i.m.State() == vrrp.Backup && (i.rival.outranked || !i.m.Master().IsValid())
+}
+
+// rival is what a backup knows of the owner that it hears.
+type rival struct {
+	src       netip.Addr
+	priority  uint8 // of its last advert
+	outranked bool  // plain VRRP would preempt it
+	fell      bool  // its priority has fallen since its last answer
+	weakened  bool  // and another advert has come since then
+	answer    *peers.OwnerFitness
+	heardAt   time.Duration // the answer
+	askAt     time.Duration // not before
+}
+
+const (
+	// askOwnerEvery spaces the questions to an owner with a short advert interval.
+	askOwnerEvery = 500 * time.Millisecond
+	// answerLife is how long an owner's answer counts while its priority does not fall. It outlasts an upgrade.
+	answerLife = config.FlowsWait
+)
+
+// hearOwner follows each accepted advert. A backup that would preempt first has its connections confirmed, and
+// asks the owner for its facts for as long as its own are not flawless.
+func (i *instance) hearOwner(e *Elector, p vrrp.Packet) {
+	r, was := &i.rival, i.rival
+	priority, _ := p.Priority()
+	if i.m.State() != vrrp.Backup || i.m.Master() != p.Src || priority == vrrp.PriorityStop {
+		return
+	}
+	if r.src != p.Src {
+		*r = rival{src: p.Src, priority: priority}
+	}
+	r.weakened = r.fell
+	if priority < r.priority && !i.endsBoost(e) {
+		r.fell, r.askAt = true, 0
+	}
+	r.priority, r.outranked = priority, priority < min(i.m.Priority(), i.own.settings.PreemptBelow)
+	if !r.outranked {
+		r.fell, r.weakened, r.answer = false, false, nil
+	}
+	justJoined := !was.src.IsValid() // it asked when it became BACKUP
+	if r.outranked && !was.outranked && !justJoined && !e.sync.pending {
+		e.sync.again = true
+		e.beginSync()
+	}
+	if !r.outranked && !was.outranked {
+		return
+	}
+	own := i.fitness(e)
+	if r.outranked && e.can.Ask && e.now >= r.askAt && fitness.Judge(&own, nil).Verdict != fitness.Fit {
+		r.askAt = e.now + askOwnerEvery
+		i.peers.AskFitness(e.now, p.Src)
+	}
+	if i.m.Waits() != "" {
+		e.sync.beginWait(e.now, e.cluster().SyncWait())
+	}
+	i.react(e, nil)
+}
+
+// endsBoost reports whether the owner's priority falls because the raise of a fast takeover from this director ends.
+func (i *instance) endsBoost(e *Elector) bool {
+	return i.rival.priority == i.m.Priority()+1 && e.now-i.m.Since() < 2*boostSettle+i.m.MasterDownInterval()
+}
+
+func (i *instance) ownerAnswered(e *Elector, a peers.OwnerFitness) {
+	r := &i.rival
+	if r.src != a.Master {
+		*r = rival{src: a.Master, priority: a.Priority}
+	}
+	if a.Facts != nil && a.Priority <= r.priority { // not from before its priority fell
+		r.answer, r.heardAt, r.fell, r.weakened = &a, e.now, false, false
+		i.react(e, nil)
+	}
+}
+
+// contest returns the policy's input about fitness.
+func (i *instance) contest(e *Elector) policy.Contest {
+	r, wait := &i.rival, e.cluster().FlowsWait
+	c := policy.Contest{Own: i.fitness(e), Weakened: r.weakened, Bounded: wait.Set,
+		WaitOver: e.sync.until != 0 && e.now >= e.sync.until || wait.Set && wait.V == 0}
+	if r.answer != nil && !r.weakened && e.now-r.heardAt < max(answerLife, i.m.MasterDownInterval()) {
+		c.Owner, c.Weakened = r.answer.Facts, r.answer.Resigns
+	}
+	return c
+}
