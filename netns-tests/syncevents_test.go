@@ -127,6 +127,13 @@ func TestSyncInMixedPair(t *testing.T) {
 		s.owned(30*time.Second, "d1", vip, pair...)
 		s.survive("move to the old release", synced)
 		upgrade("d1")
+		// Its scan has reported the FTP data under the firewall mark, but its kernel counts them for the VIP.
+		s.ctl("d1", "drain", "d1", "--yes")
+		s.owned(30*time.Second, "d2", vip, pair...)
+		s.shared(1, pair...)
+		s.ctl("d2", "undrain", "d1")
+		s.owned(30*time.Second, "d1", vip, pair...)
+		s.shared(1, pair...)
 		s.fail("d1")
 		s.owned(30*time.Second, "d2", vip, "d2")
 		s.survive("power loss after the upgrade", slices.Concat(all, synced))

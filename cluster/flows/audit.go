@@ -77,6 +77,8 @@ type poolAudit struct {
 	templates int  // among the missing
 	repairs   int  // since it was last complete
 	unknown   bool // see AuditState.Unknown
+	// unlisted are the connections and templates that the kernel counts here beyond the pool's rows.
+	unlisted [2]int
 
 	explained    int           // a surplus that a scan has already looked into
 	surplusSince time.Duration // 0: there is no other
@@ -93,6 +95,7 @@ type sample struct {
 type census struct {
 	*connsync.PoolCount
 	all, copies [2]int
+	marked      [2]int // those of all with a firewall mark whose pool is not on this page
 	// own has the copies that this kernel may have reported itself, by the bit length of their remaining time.
 	own [2][33]int32
 }
@@ -219,7 +222,9 @@ func (r *Relay) countRow(e connsync.Entry) {
 			return
 		}
 	}
-	c.all[kind]++
+	if c.all[kind]++; !sure {
+		c.marked[kind]++
+	}
 	if !sure || e.Opens() || e.Timeout() <= expiresSoon || !c.Counts(server.Port()) {
 		return
 	}
@@ -252,16 +257,6 @@ func (r *Relay) judgePage() {
 	}
 	slack := int(r.t.edits - a.edits) // rows that changed after the counters were read
 	entries, repaired := r.t.Len(), false
-	// A scan, or an older release, may take a connection for one of a firewall mark with the same real server.
-	// The kernel then has it, but counts it there.
-	marked := map[netip.Addr][2]int{}
-	for _, c := range a.counted.Pools {
-		all := a.page[c.Pool].all
-		if entries += c.Inactive + max(0, c.Active-all[0]); c.Mark != 0 {
-			n := marked[c.Server]
-			marked[c.Server] = [2]int{n[0] + max(0, c.Active-all[0]), n[1] + max(0, c.Templates-all[1])}
-		}
-	}
 	for _, counted := range a.counted.Pools {
 		c, p := a.page[counted.Pool], a.pools[counted.Pool]
 		if p == nil {
@@ -270,9 +265,15 @@ func (r *Relay) judgePage() {
 		}
 		p.round, p.kernel = a.round, c.Active+c.Templates
 		p.unknown = c.Absent && c.all[0]+c.all[1] > 0
+		p.unlisted = [2]int{max(0, c.Active-c.all[0]+c.marked[0]), max(0, c.Templates-c.all[1]+c.marked[1])}
+		entries += c.Inactive + max(0, c.Active-c.all[0])
+	}
+	elsewhere := a.misfiled()
+	for _, counted := range a.counted.Pools {
+		c, p := a.page[counted.Pool], a.pools[counted.Pool]
 		r.judgeSurplus(c, p, slack+r.all.total(), entries <= cheapScan)
 		a.missing -= p.missing
-		repaired = a.settled && r.judgeCopies(c, p, slack, marked[c.Server]) || repaired
+		repaired = a.settled && r.judgeCopies(c, p, slack, elsewhere(c.Pool)) || repaired
 		a.missing += p.missing
 	}
 	pause := pagePause
@@ -290,6 +291,29 @@ func (r *Relay) judgePage() {
 		pause = auditEvery + time.Duration(r.t.Len())*auditPerRow
 	}
 	a.page, a.counted.Pools, a.next = nil, nil, r.now+pause
+}
+
+// misfiled returns a function that says how many of a pool's entries the kernel may count for another pool. The
+// kernel's list of connections has no firewall marks, so a scan guesses them from the real server. A row with a wrong
+// guess is counted for the VIP on the director that opened the connection, and for the mark on all others.
+func (a *audit) misfiled() func(connsync.Pool) [2]int {
+	type sums struct{ marked, all [2]int }
+	servers := map[netip.Addr]sums{}
+	for pool, p := range a.pools {
+		s := servers[pool.Server]
+		for kind, n := range p.unlisted {
+			if s.all[kind] += n; pool.Mark != 0 {
+				s.marked[kind] += n
+			}
+		}
+		servers[pool.Server] = s
+	}
+	return func(pool connsync.Pool) [2]int {
+		if pool.Mark != 0 {
+			return servers[pool.Server].all
+		}
+		return servers[pool.Server].marked
+	}
 }
 
 func (r *Relay) endRound() {

@@ -92,6 +92,29 @@ func TestAuditRepairsABackup(t *testing.T) {
 	}
 }
 
+// The kernel has the connections for which a scan has guessed a firewall mark, although it counts them for the VIP.
+func TestAuditToleratesGuessedMarks(t *testing.T) {
+	w, d1, d2 := auditedPair(t)
+	guessed := many(3000, 8, 1)
+	for k := range guessed {
+		guessed[k].Mark, guessed[k].Server = 7, otherServer
+	}
+	w.pools = append(w.pools, connsync.Pool{Mark: 7, Server: otherServer.Addr()})
+	d1.says(guessed...)
+	w.run(time.Minute)
+	if s := d2.relay.Audit(); s.Missing != 0 || s.Kernel != 1108 {
+		t.Errorf("the backup has all: %+v", s)
+	}
+	lost := slices.DeleteFunc(slices.Sorted(maps.Keys(d2.kernel)), func(k string) bool { return d2.kernel[k].Mark == 0 })[:3]
+	d2.refuses = func(key string) bool { return slices.Contains(lost, key) }
+	for _, key := range lost {
+		delete(d2.kernel, key)
+	}
+	if w.run(time.Minute); d2.relay.Audit().Lasting != 3 {
+		t.Errorf("three are lost: %+v", d2.relay.Audit())
+	}
+}
+
 // A kernel that takes no entries is reported with their number, and the repairs become rare.
 func TestAuditReportsALastingLoss(t *testing.T) {
 	w, _, d2 := auditedPair(t)
