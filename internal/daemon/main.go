@@ -336,12 +336,17 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	}
 	if s.file == "" {
 		add("cluster")
-		go func() {
+		compareBuilds := func() {
 			if err := otherBuild(ctx); err != nil {
 				log.Error("clusterctl does not start, or its version differs from clusterd's. Pushes and "+
 					"status requests may fail on this host, but VRRP and health checks continue", "error", err)
 			}
-		}()
+		}
+		if upgraded { // the vrrp worker needs the CPU first
+			cfg.Started = func() { s.started(); go compareBuilds() }
+		} else {
+			go compareBuilds()
+		}
 		c := clusterWorker{stateDir: s.stateDir, runDir: s.runDir, program: clusterProgram(),
 			policy: statedir.Policy(s.stateDir), log: log}
 		own := &cfg.Workers[len(cfg.Workers)-1]

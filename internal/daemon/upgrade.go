@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -107,8 +109,22 @@ func (s *settings) replaceRunning(ctx context.Context) (failure error) {
 		now, err := os.Stat(path)
 		if err == nil && !now.ModTime().Equal(before.ModTime()) {
 			fmt.Printf("process %d runs the new binary %s\n", pid, old)
+			if member {
+				s.awaitControlSocket()
+			}
 			s.awaitLease()
 			return nil
+		}
+	}
+}
+
+// awaitControlSocket waits briefly for the cluster worker, which starts after the vrrp worker, so that a script can
+// run clusterctl next.
+func (s *settings) awaitControlSocket() {
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if conn, err := net.Dial("unix", filepath.Join(s.runDir, "ctl.sock")); err == nil {
+			_ = conn.Close()
+			return
 		}
 	}
 }

@@ -43,6 +43,13 @@ func testWorker(name string, args []string) int {
 		life, _ := OpenLifeline()
 		life.Beat()
 		time.Sleep(time.Hour)
+	case "slow": // slow FILE: takes its time to become ready
+		time.Sleep(300 * time.Millisecond)
+		hosttest.AppendLine(args[1], "ready")
+		_ = NotifyReady()
+		time.Sleep(time.Hour)
+	case "mute": // never becomes ready
+		time.Sleep(time.Hour)
 	case "steady": // steady FILE: notes what happens to it
 		sigs := make(chan os.Signal, 4)
 		signal.Notify(sigs, syscall.SIGTERM, syscall.SIGHUP)

@@ -26,6 +26,24 @@ func Upgraded() bool {
 	return was
 }
 
+// headStart is for how long the first worker may start alone after an upgrade.
+const headStart = 2 * time.Second
+
+// holdBack delays a worker's start until the first one is ready. No adverts are sent until then, and on a busy host
+// three programs that start at once take long enough for a backup to take over.
+func (w *watchdog) holdBack(c *child) {
+	c.timer = time.AfterFunc(headStart, func() { deliver(w, w.starts, c) })
+	w.held = append(w.held, c.timer)
+}
+
+func (w *watchdog) releaseHeld() {
+	for _, t := range w.held {
+		if t.Stop() {
+			t.Reset(0)
+		}
+	}
+}
+
 // upgrade puts the new binary in the place of this process, which keeps its pid, its arguments and
 // its environment. The vrrp and checker workers are killed instead of stopped: an orderly end would
 // give up addresses and services, while after a sudden one the next workers adopt both. It returns

@@ -179,6 +179,7 @@ type death struct {
 type watchdog struct {
 	WatchConfig
 	children  []*child
+	held      []*time.Timer // see holdBack
 	deaths    chan death
 	starts    chan *child
 	steady    chan *exec.Cmd // has run for as long as Settled
@@ -220,6 +221,10 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 				case <-w.done:
 				}
 			}()
+			continue
+		}
+		if w.Upgraded && c.Name != w.Ready {
+			w.holdBack(c)
 			continue
 		}
 		err := w.start(c)
@@ -282,6 +287,7 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 		case name := <-w.ready:
 			if name == w.Ready && !w.told {
 				w.told = true
+				w.releaseHeld()
 				w.Logger.Info("Startup complete")
 				w.sdNotify(daemon.SdNotifyReady)
 				if w.Started != nil {
