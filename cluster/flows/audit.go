@@ -16,7 +16,8 @@ import (
 //
 // The invariant: once the kernel has been given the whole table, it counts for each pool at least the rows that other
 // directors reported, less those that changed after the counters were read. A pool that satisfies it is complete. One
-// that does not has entries missing, unless the kernel cannot count there: such a pool is unknown, never complete.
+// that does not has entries missing. A pool whose real server is not in the kernel is unknown, never complete. Entries
+// on ports that the kernel does not count are outside the invariant: only markers confirm them.
 type audit struct {
 	id      uint64 // of the last Count
 	waiting bool   // for its answer
@@ -84,6 +85,20 @@ type poolAudit struct {
 	surplusSince time.Duration // 0: there is no other
 	last         uint64        // connsync.PoolCount.Opened
 	older, newer sample        // of Opened, at least halfOpenFor apart
+}
+
+// awaitsRepair reports whether connections are missing, or templates whose repair has not failed yet. The kernel
+// does not move a template while old connections depend on it, which can last for hours, and its loss breaks none.
+func (a *audit) awaitsRepair() bool {
+	if a.missing == 0 {
+		return false
+	}
+	for _, p := range a.pools {
+		if p.missing > p.templates || p.missing > 0 && p.repairs <= 1 {
+			return true
+		}
+	}
+	return false
 }
 
 type sample struct {

@@ -213,6 +213,21 @@ func TestCompleteNeedsTheCounters(t *testing.T) {
 	}
 }
 
+// A template that the kernel will not move is reported, but does not keep the VIP away.
+func TestCompleteInSpiteOfTemplates(t *testing.T) {
+	w, _, d2 := auditedPair(t)
+	lost := slices.DeleteFunc(slices.Sorted(maps.Keys(d2.kernel)),
+		func(k string) bool { return d2.kernel[k].Flags&connsync.Template == 0 })[:2]
+	d2.refuses = func(key string) bool { return slices.Contains(lost, key) }
+	for _, key := range lost {
+		delete(d2.kernel, key)
+	}
+	d2.step(Current{ID: 5})
+	if w.run(30 * time.Second); d2.complete != 5 || d2.relay.Audit().Lasting != 2 {
+		t.Errorf("complete is %d: %+v", d2.complete, d2.relay.Audit())
+	}
+}
+
 func TestPaused(t *testing.T) {
 	w, d1, _ := auditedPair(t)
 	d1.cut()

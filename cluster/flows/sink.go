@@ -204,7 +204,8 @@ func (s *sink) walks() bool {
 // verifyPatience is how long Complete waits for a page of counters. An older checker worker sends none.
 const verifyPatience = time.Second
 
-// answerQuestion emits Complete once the kernel has been given everything, and its counters show nothing missing.
+// answerQuestion emits Complete once the kernel has been given everything, and its counters show nothing missing that
+// is worth waiting for.
 func (r *Relay) answerQuestion() {
 	s := &r.sink
 	switch {
@@ -214,7 +215,7 @@ func (r *Relay) answerQuestion() {
 	case s.verifyBy == 0:
 		s.verifyBy = r.now + verifyPatience
 		r.audit.hasten(r.now)
-	case r.audit.hurry && (r.now < s.verifyBy || r.audit.page != nil), r.audit.missing > 0:
+	case r.audit.hurry && (r.now < s.verifyBy || r.audit.page != nil), r.audit.awaitsRepair():
 	default:
 		r.actions = append(r.actions, Complete{ID: s.question})
 		s.question, s.verifyBy = 0, 0
