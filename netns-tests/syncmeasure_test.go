@@ -26,7 +26,8 @@ func TestSyncIsMeasured(t *testing.T) {
 		const loseAll = "INPUT -i lo -p udp -j DROP"
 		s.script("d2", "iptables-legacy -A "+loseAll+"; iptables-legacy -D "+loseInjections)
 		s.comesToPrint(40*time.Second, "d1", "status", "keeps failing: updates sent over lo", "firewall")
-		s.comesToPrint(10*time.Second, "d1", "drain d1", "clients may have to reconnect: the kernel of d2 lacks 122")
+		s.comesToPrint(10*time.Second, "d1", "drain d1", "d2 would fail clients", "lacks some of the owner's connections", "--force")
+		s.comesToPrint(10*time.Second, "d1", "drain d1 --force", "clients may have to reconnect: the kernel of d2 lacks 122")
 		s.script("d2", "iptables-legacy -D "+loseAll)
 		s.shared(50, pair...)
 		s.ctl("d1", "drain", "d1", "--yes")
@@ -55,6 +56,9 @@ func TestSyncIsMeasured(t *testing.T) {
 		s.script("d2", "iptables-legacy -A "+loseReports)
 		s.handshakes(150) // 100 of them are new
 		s.prints("d1", "undrain d1", 0, "d1 lacks at least 92 connections", "of d2 has stopped reporting")
+		s.comesToPrint(20*time.Second, "d1", "status", "stays owner for now")
+		s.owned(time.Second, "d2", vip, pair...)
+		s.script("d2", "iptables-legacy -D "+loseReports)
 		s.owned(30*time.Second, "d1", vip, pair...)
 		s.survive("repair of an owner", conns)
 	})
