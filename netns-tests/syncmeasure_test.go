@@ -55,7 +55,7 @@ func TestSyncIsMeasured(t *testing.T) {
 		s.shared(50, pair...)
 		s.script("d2", "iptables-legacy -A "+loseReports)
 		s.handshakes(150) // 100 of them are new
-		s.prints("d1", "undrain d1", 0, "d1 lacks at least 92 connections", "of d2 has stopped reporting")
+		s.prints("d1", "undrain d1", 0, "sync is incomplete: d1 lacks at least 92 connections", "of d2 has stopped reporting")
 		s.comesToPrint(20*time.Second, "d1", "status", "stays owner for now")
 		s.owned(time.Second, "d2", vip, pair...)
 		s.script("d2", "iptables-legacy -D "+loseReports)

@@ -230,16 +230,15 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	took := time.Since(began)
 	awaitOverrides(ctx, cl, before.Orders)
 	err = c.Print(moveResult{answer, took.Seconds()}, func(w io.Writer) {
-		verb := "moved"
+		verb, unsynced := "moved", "some clients may have to reconnect, because connection sync was incomplete"
 		if late != "" {
-			verb = "is due to move"
+			verb, unsynced = "is due to move", "connection sync is incomplete"
 		}
 		for _, line := range append(m.lines(answer.Moves, verb), routes...) {
 			console.Say(w, "%s\n", console.Clean(line))
 		}
 		for _, l := range answer.Late {
-			console.Say(w, "some clients may have to reconnect, because connection sync was incomplete: %s\n",
-				console.Clean(l))
+			console.Say(w, "%s: %s\n", unsynced, console.Clean(l))
 		}
 		if answer.Unreached != "" {
 			console.Say(w, "! %s\n", console.Clean(answer.Unreached))
