@@ -30,6 +30,7 @@ func TestForecasts(t *testing.T) {
 	if *schedules != 0 {
 		n = int64(*schedules)
 	}
+	failed := 0
 	for k := range uint64(n) {
 		seed := testenv.SoakSeeds(uint64(n)) + k + 1
 		if *scheduleSeed != 0 && seed != *scheduleSeed {
@@ -42,7 +43,10 @@ func TestForecasts(t *testing.T) {
 			r.checkRest()
 		}
 		if len(r.wrong) > 0 {
-			t.Fatalf("-schedule %d: %s\n%s", seed, r.wrong[0], &r.script)
+			t.Errorf("-schedule %d: %s\n%s", seed, r.wrong[0], &r.script)
+			if failed++; failed == 10 {
+				return
+			}
 		}
 	}
 }

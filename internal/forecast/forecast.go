@@ -167,16 +167,27 @@ func (d Director) Without(ends func(node.VIPOrder) bool) Director {
 	return d
 }
 
-// Returns reports whether an owner takes an instance back from its successor once no override applies to either.
-func Returns(owner, successor Director, instance string) bool {
-	all := func(node.VIPOrder) bool { return true }
-	owner = owner.Without(all)
-	for k := range owner.Instances {
-		if in := &owner.Instances[k]; in.State == vrrp.Master.String() {
+// Settles returns the director that has an instance once all preemptions have happened. directors may include the owner.
+func Settles(owner Director, directors []Director, instance string) Director {
+	for {
+		rivals := slices.DeleteFunc(slices.Clone(directors),
+			func(d Director) bool { return d.Name == owner.Name || Preempts(d.asBackup(), owner, instance) != None })
+		if len(rivals) == 0 {
+			return owner
+		}
+		owner = ByPriority(rivals, instance)[0] // its priority is higher, so the loop ends
+	}
+}
+
+// asBackup returns a director as it is after it has lost its VIPs to another.
+func (d Director) asBackup() Director {
+	d.Instances = slices.Clone(d.Instances)
+	for k := range d.Instances {
+		if in := &d.Instances[k]; in.State == vrrp.Master.String() {
 			in.State = vrrp.Backup.String()
 		}
 	}
-	return Preempts(owner, successor.Without(all), instance) == None
+	return d
 }
 
 // ByPriority orders backups as an election does when the owner is gone. Among equals the fastest wins.

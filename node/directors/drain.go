@@ -97,7 +97,7 @@ func (d All) move(instance, from, to string) (Move, error) {
 	owner, successor := d.status(from), d.status(to)
 	in := successor.Instance(instance)
 	m := Move{Instance: instance, VIPs: in.VIPs, From: from, To: to, Lowered: in.Lowered,
-		Back: forecast.Returns(owner, successor, instance)}
+		Back: from != "" && d.settles(to, instance, endsWith(from)).Name == from}
 	answer := forecast.Fitness(successor, owner, instance)
 	if answer.FailsClients() && !d.Insist && in.State != vrrp.Master.String() {
 		return m, refuse("to see what to fix, run clusterctl status and clusterctl doctor "+shellescape.Quote(to)+
@@ -108,6 +108,20 @@ func (d All) move(instance, from, to string) (Move, error) {
 		m.Unfit = answer.String()
 	}
 	return m, nil
+}
+
+// endsWith selects the overrides that are over when a planned move away from a director is undone.
+func endsWith(from string) func(node.VIPOrder) bool {
+	return func(o node.VIPOrder) bool { return !o.Drains() || o.Node == from }
+}
+
+// settles returns the director that has an instance in the end, if owner has it when some overrides end.
+func (d All) settles(owner, instance string, ends func(node.VIPOrder) bool) forecast.Director {
+	all := make([]forecast.Director, len(d.List))
+	for k, x := range d.List {
+		all[k] = d.status(x.Name).Without(ends)
+	}
+	return forecast.Settles(d.status(owner).Without(ends), all, instance)
 }
 
 // forced says what a forced drain does to an instance. A drained backup answers the owner's priority 0 like any

@@ -140,17 +140,10 @@ func (d All) Failback(name string) ([]node.VIPOrder, []Move, error) {
 	if err != nil {
 		return rest, moves, nil //nolint:nilerr // it is not known from whom to whom
 	}
-	after := d.status(owner.node).Without(func(o node.VIPOrder) bool { return !o.Drains() && d.about(in)(o) })
-	var rivals []forecast.Director
-	for _, x := range d.List {
-		if forecast.Preempts(x.status(), after, in) == forecast.None {
-			rivals = append(rivals, x.status())
-		}
-	}
-	if len(rivals) == 0 {
+	to := d.settles(owner.node, in, d.about(in))
+	if to.Name == owner.node || to.Instance(in) == nil {
 		return rest, moves, nil
 	}
-	to := forecast.ByPriority(rivals, in)[0]
 	for _, x := range to.Group(*to.Instance(in)) {
 		moves = append(moves, Move{Instance: x.Name, VIPs: x.VIPs, From: owner.node, To: to.Name})
 	}
