@@ -209,7 +209,9 @@ func Line(backups []Director, instance string) (line []Director) {
 	return line
 }
 
+// isFitter reports whether a planned move prefers d. No override raises a director that is drained or fails a check.
 func (d Director) isFitter(than Director, instance string) bool {
-	order := d.Instance(instance).Order
-	return (order == nil || !order.Drains()) && fitness.Fitter(d.facts(instance), than.facts(instance))
+	order, facts := d.Instance(instance).Order, d.facts(instance)
+	raisable := (order == nil || !order.Drains()) && facts.Check == ""
+	return raisable && fitness.Fitter(facts, than.facts(instance))
 }
