@@ -121,7 +121,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 		add(i.forcedTakeover(e))
 		add(i.unresolvable())
 		add(i.recentSplitBrain(now))
-		add(i.waits())
+		add(i.waits(e))
 		add(i.waitsForLease(e, now))
 		add(i.unenforcedLease(e))
 	}

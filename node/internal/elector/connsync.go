@@ -97,14 +97,18 @@ func (i *instance) beginWait(e *Elector) {
 }
 
 // waits is the condition that an owner of lower priority keeps the VIPs for now.
-func (i *instance) waits() (c event.Condition, is bool) {
+func (i *instance) waits(e *Elector) (c event.Condition, is bool) {
 	why := i.m.Waits()
 	if why == "" {
 		return c, false
 	}
-	return event.Condition{Kind: event.EventVRRPWaits, Subject: i.cfg.Name, Remark: true, Reported: true,
+	c = event.Condition{Kind: event.EventVRRPWaits, Subject: i.cfg.Name, Remark: true, Reported: true,
 		SinceAt: i.own.waitsSince, Peer: i.m.Master().String(),
-		Text: fmt.Sprintf("%v stays owner for now: %s", i.m.Master(), why)}, true
+		Text: fmt.Sprintf("%v stays owner for now: %s", i.m.Master(), why)}
+	if i.fitness(e).Host.Len() > 0 {
+		c.Todo = "clusterctl doctor on that director shows the fix"
+	}
+	return c, true
 }
 
 // syncDaemons is the state of lvs_sync_daemon, the kernel's connection sync by multicast.

@@ -71,12 +71,15 @@ type rival struct {
 const (
 	// askOwnerEvery spaces the questions to an owner with a short advert interval.
 	askOwnerEvery = 500 * time.Millisecond
-	// answerLife is how long an owner's answer counts while its priority does not fall. It outlasts an upgrade.
+	// askBetterOwnerEvery spaces those of an impaired backup that would not preempt.
+	askBetterOwnerEvery = 5 * time.Second
+	// answerLife is after how long an owner's answer is stale. It outlasts an upgrade.
 	answerLife = config.FlowsWait
 )
 
 // hearOwner follows each accepted advert. A backup that would preempt first has its connections confirmed, and
-// asks the owner for its facts for as long as its own are not flawless.
+// asks the owner for its facts for as long as its own are not flawless. Any other asks if it has a fault that
+// would rule out a fast takeover.
 func (i *instance) hearOwner(e *Elector, p vrrp.Packet) {
 	r, was := &i.rival, i.rival
 	priority, _ := p.Priority()
@@ -92,7 +95,9 @@ func (i *instance) hearOwner(e *Elector, p vrrp.Packet) {
 	}
 	r.priority, r.outranked = priority, priority < min(i.m.Priority(), i.own.settings.PreemptBelow)
 	if !r.outranked {
-		r.fell, r.weakened, r.answer = false, false, nil
+		i.followBetterOwner(e)
+	} else if !was.outranked {
+		r.askAt = 0
 	}
 	justJoined := !was.src.IsValid() // it asked when it became BACKUP
 	if r.outranked && !was.outranked && !justJoined && !e.sync.pending {
@@ -111,6 +116,23 @@ func (i *instance) hearOwner(e *Elector, p vrrp.Packet) {
 		e.sync.beginWait(e.now, e.cluster().SyncWait())
 	}
 	i.react(e, nil)
+}
+
+// followBetterOwner keeps the answer of an owner that outranks this director current, while it matters.
+func (i *instance) followBetterOwner(e *Elector) {
+	r, impaired := &i.rival, false
+	if len(e.fitness.Instances) > 0 {
+		own := i.fitness(e)
+		impaired = own.Host.Len()+own.Services.Len() > 0
+	}
+	if r.fell || !impaired {
+		r.answer = nil
+	}
+	r.fell, r.weakened = false, false
+	if impaired && i.own.settings.DeadInterval > 0 && e.can.Ask && e.now >= r.askAt {
+		r.askAt = e.now + askBetterOwnerEvery
+		i.peers.AskFitness(e.now, r.src)
+	}
 }
 
 // endsBoost reports whether the owner's priority falls because the raise of a fast takeover from this director ends.
@@ -134,8 +156,9 @@ func (i *instance) contest(e *Elector) policy.Contest {
 	r, wait := &i.rival, e.cluster().FlowsWait
 	c := policy.Contest{Own: i.fitness(e), Weakened: r.weakened, Bounded: wait.Set,
 		WaitOver: e.sync.until != 0 && e.now >= e.sync.until || wait.Set && wait.V == 0}
-	if r.answer != nil && !r.weakened && e.now-r.heardAt < max(answerLife, i.m.MasterDownInterval()) {
-		c.Owner, c.Weakened = r.answer.Facts, r.answer.Resigns
+	if r.answer != nil && !r.weakened {
+		c.Owner, c.Stale = r.answer.Facts, e.now-r.heardAt >= max(answerLife, i.m.MasterDownInterval())
+		c.Weakened = r.answer.Resigns && !c.Stale
 	}
 	return c
 }

@@ -70,7 +70,8 @@ type Director struct {
 // Contest is how this director compares with the owner.
 type Contest struct {
 	Own   fitness.Facts
-	Owner *fitness.Facts // by its own recent answer; nil if there is none
+	Owner *fitness.Facts // by its own last answer; nil if there is none
+	Stale bool           // that answer is old, although the owner's priority has not fallen since
 	// Weakened says that the owner wants to leave, or that its priority has fallen and it has not said why.
 	Weakened bool
 	WaitOver bool // flows_wait has passed since a preemption was first prevented

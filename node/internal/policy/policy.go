@@ -93,7 +93,7 @@ func (in *Input) lease() (forbid string, until time.Duration) {
 
 // noPreempt returns why a worse master keeps the VIP for now.
 func (in *Input) noPreempt() string {
-	switch answer := fitness.Judge(&in.Contest.Own, in.Contest.Owner); {
+	switch answer := fitness.Judge(&in.Contest.Own, in.Contest.owner()); {
 	case in.Director.CrashLoop: // it would lose the VIP again at the next crash
 		return "this director's vrrp worker crashed repeatedly"
 	case in.Contest.protectsOwner(answer):
@@ -104,13 +104,28 @@ func (in *Input) noPreempt() string {
 	return ""
 }
 
+// owner returns the owner's facts, or nil if they are unknown. An old answer still counts against a director that
+// would drop client traffic or lacks a service: whatever has happened to the owner since, a move would not end the outage.
+func (c *Contest) owner() *fitness.Facts {
+	if !c.Stale {
+		return c.Owner
+	}
+	if a := fitness.Judge(&c.Own, c.Owner); a.FailsClients() && !a.AboutConnections() {
+		return c.Owner
+	}
+	return nil
+}
+
+// failsClients reports whether this director is known to fail clients whom the owner serves.
+func (c *Contest) failsClients() bool { return fitness.Judge(&c.Own, c.owner()).FailsClients() }
+
 // protectsOwner reports whether the owner keeps the VIP because this director is not known to be as fit. Only the
 // owner's own word that it is healthy can make that last.
 func (c *Contest) protectsOwner(a fitness.Answer) bool {
 	switch {
 	case a.Verdict == fitness.Fit, c.Weakened:
 		return false
-	case c.Owner == nil: // it may be failing, which is worse than a minor fault here
+	case c.owner() == nil: // it may be failing, which is worse than a minor fault here
 		minor := a.Reason == fitness.CheckFails || a.Reason == fitness.LacksServer
 		return !c.WaitOver && (!minor || c.unsynced())
 	case fitness.OwnerFails(c.Owner, &c.Own):
@@ -208,6 +223,7 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		case !fast:
 		case f.For > 0 && in.Director.PushStaged: // the instance may already have another master
 		case f.For > 0 && in.Settings.Auto && in.lackedConnections(f.For): // the move would not be harmless
+		case f.For > 0 && in.Settings.Auto && in.Contest.failsClients(): // nor here, and another backup may be fit
 		default:
 			return vrrp.ShortenTimer{Master: f.Master, For: f.For, Skew: in.Settings.DeadInterval * 2 / 5,
 				Late: f.Late, Priority: in.boost(drained)}
