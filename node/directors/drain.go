@@ -22,6 +22,8 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		return nil, nil, err
 	}
 	d.Insist = d.Insist || force
+	// Without quorum, a director that does not answer may still run VRRP. If it does not, this one keeps the VIPs.
+	force = force || o.Local && slices.ContainsFunc(d.List, func(x One) bool { return x.Unreached })
 	moves, orders := []Move{}, append(d.without(func(old node.VIPOrder) bool { return old.Node == o.Node }), o)
 	for _, in := range from.Instances {
 		if in.Base == vrrp.PriorityOwner {

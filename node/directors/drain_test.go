@@ -54,3 +54,17 @@ func TestDrainChoosesTheFittest(t *testing.T) {
 		}
 	}
 }
+
+// A silent director lets a local drain go ahead without a known successor, but not towards one that fails clients.
+func TestLocalDrainBesideASilentDirector(t *testing.T) {
+	drain := node.VIPOrder{Node: "d1", Local: true}
+	all := impaired(fitness.Facts{Host: fitness.Names{List: []string{"a"}}}, "d2")
+	all.List[2] = One{Name: "d3", Unreached: true}
+	if _, moves, err := all.Drain(drain, false); err == nil {
+		t.Errorf("d2 drops client traffic, but the moves are %+v", moves)
+	}
+	all.List[1] = One{Name: "d2", Unreached: true}
+	if _, _, err := all.Drain(drain, false); err != nil {
+		t.Error(err)
+	}
+}

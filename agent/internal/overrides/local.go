@@ -109,8 +109,6 @@ func (s *Service) moveLocal(ctx context.Context, req api.MoveRequest, o node.VIP
 	}
 	all := s.directors(ctx)
 	all.Orders = s.localOverrides().VIPOrders(s.VIPs())
-	// A director that does not answer may still run VRRP. If it does not, this one keeps the VIPs.
-	req.Force = req.Force || slices.ContainsFunc(all.List, func(d directors.One) bool { return d.Unreached })
 	_, moves, err := plan(all, req, o)
 	if no := (*directors.Refusal)(nil); errors.As(err, &no) {
 		return api.MoveAnswer{}, api.Errorf(api.CodeConflict, "%s", no.Why).WithHint("%s", no.Todo)
