@@ -138,7 +138,7 @@ func (s *Status) markUnfit(reports []Report) {
 	for k := range s.VIPs {
 		l := &s.VIPs[k]
 		if k == 0 || s.VIPs[k-1].Instance != l.Instance { // the lines of an instance share Next
-			rankCandidates(l, directors, func(director string) Code { return barred(director, l.Instance) })
+			s.rankCandidates(l, directors, func(director string) Code { return barred(director, l.Instance) })
 		}
 	}
 	for k := range s.Nodes {

@@ -2,12 +2,14 @@ package health_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"quorate/api/apitest"
 	"quorate/api/health"
+	"quorate/internal/fitness"
 	"quorate/internal/problem"
 	"quorate/node"
 )
@@ -76,5 +78,48 @@ inst d3 VI_1 BACKUP prio=100 heard=10.0.0.1`)
 	st := health.Merge("d1", list, apitest.Now)
 	if next := st.VIPs[0].Next; next[0].Node != "d3" || next[1].Unfit != problem.Lowered || st.Nodes[1].State == "ready" {
 		t.Errorf("next in line: %+v; d2 is %s", next, st.Nodes[1].State)
+	}
+}
+
+// NEXT IN LINE is about planned moves, so status says when a failure would choose a director that cannot serve.
+func TestUnfitSuccessor(t *testing.T) {
+	list := reports(t, `node d1
+node d2
+node d3
+inst d1 VI_1 MASTER prio=150
+inst d2 VI_1 BACKUP prio=140 heard=10.0.0.1
+inst d3 VI_1 BACKUP prio=100 heard=10.0.0.1`)
+	for _, r := range list {
+		r.Status.Instances[0].Fitness = &fitness.Facts{}
+	}
+	remedies := func() (all []string) {
+		for _, p := range health.Merge("d1", list, apitest.Now).Problems {
+			if p.Case == "unfit-successor" {
+				all = append(all, p.Remedies[0].Command...)
+			}
+		}
+		return all
+	}
+	list[1].Status.Instances[0].Fitness.Host.Add("service-filter")
+	if got := remedies(); !slices.Equal(got, []string{"clusterctl", "drain", "d2"}) {
+		t.Errorf("d2 is unfit, and the remedy is %q", got)
+	}
+	list[2].Status.Instances[0].Fitness.Host.Add("service-filter")
+	if got := remedies(); got != nil {
+		t.Errorf("no backup is fit, and the remedy is %q", got)
+	}
+}
+
+// Only the asking member's own view of the leader shows that heartbeats arrive.
+func TestLeaderThatOnlyOthersHear(t *testing.T) {
+	list := reports(t, "node d1\nnode d2\nnode d3")
+	for _, r := range list {
+		r.Status.Store.Leader = list[1].Member.ID
+	}
+	list[0].Status.Store.Leader, list[0].Status.Store.HasQuorum = 0, false
+	list[1].Status, list[1].Failure, list[1].Echo, list[1].Err = nil, problem.TimedOut, health.EchoAnswered, "timeout"
+	st := health.Merge("d1", list, apitest.Now)
+	if text, _ := st.Silence(list[1], list); st.Leader != "d2" || !strings.Contains(text, "firewall") {
+		t.Errorf("the leader is %q; %s", st.Leader, text)
 	}
 }

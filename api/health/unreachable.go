@@ -62,7 +62,10 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	owned, cut := ownedBy(r, reports), accused(r, reports, node.EventVRRPUnheard)
 	relieved := accused(r, reports, node.EventVRRPCutOff)
 	heard := "; its host may be down"
-	if s.Leader == name { // as the asking member knows it
+	leads := slices.ContainsFunc(reports, func(own Report) bool { // s.Leader may be another member's view
+		return own.Member.Name == s.From && own.Status != nil && s.Leader == name && own.Status.Store.Leader == r.Member.ID
+	})
+	if leads {
 		heard = "; it was reachable a moment ago, so it is busy or has just failed"
 	}
 	if taken := takenFrom(r, reports); len(taken) > 0 {
@@ -146,7 +149,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"then check the firewalls. If the host is permanently lost, see clusterctl "+
 				"member replace --help", host)
 	}
-	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
+	if r.Echo == EchoAnswered && leads { // its heartbeats arrive
 		return text + ". Its host still responds to pings, and its cluster heartbeats arrived a moment " +
 				"ago. So either clusterd is overloaded, or the network drops large packets",
 			fmt.Sprintf("if this persists, check the MTU and the daemon on %s: clusterctl doctor; "+
