@@ -265,6 +265,7 @@ func TestFirewallOnBackup(t *testing.T) {
 	w.prints("d1", "undrain d1", 0, "no VIP moves back")
 	w.steady(6*time.Second, "d2", vip, pair...)
 	w.comesToPrint(10*time.Second, "d2", "status", "stays owner for now", "would drop client traffic", "d1 !path.finding")
+	w.comesToPrint(10*time.Second, "d2", "why VI_1", "d1 has not preempted since")
 	w.prints("d2", "failover VI_1 --to d1 --yes", 7, "d1 would fail clients", "--force")
 	w.prints("d2", "drain d2 --yes", 7, "d1 would fail clients", "--force")
 	served()

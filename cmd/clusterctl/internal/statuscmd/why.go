@@ -47,10 +47,12 @@ The list of events is cut to fit 24 lines, unless you set --before.`,
 				return err
 			}
 			return c.Print(s, func(w io.Writer) {
+				waiting := openWaits(es, s.Transition.Instance)
 				if cmd.Flags().Changed("before") {
+					showWaits(w, waiting)
 					showAll(w, s, len(s.Before)+len(s.Same))
 				} else {
-					showStory(w, s)
+					showStory(w, s, waiting...)
 				}
 			})
 		},
@@ -63,8 +65,34 @@ The list of events is cut to fit 24 lines, unless you set --before.`,
 }
 
 // showStory leaves out as many events as it takes to keep the answer on the screen.
-func showStory(w io.Writer, s *why.Story) {
-	fit(w, screenLines-1, len(s.Before)+len(s.Same), func(w io.Writer, n int) { showAll(w, s, n) })
+func showStory(w io.Writer, s *why.Story, waiting ...node.Entry) {
+	fit(w, screenLines-1, len(s.Before)+len(s.Same), func(w io.Writer, n int) {
+		showWaits(w, waiting)
+		showAll(w, s, n)
+	})
+}
+
+// openWaits returns the entry of each director that still holds back its preemption of an instance.
+func openWaits(es *api.Events, instance string) (open []node.Entry) {
+	for _, e := range es.Entries {
+		waits, changesState := e.Event == node.EventVRRPWaits, e.From != "" && e.Event.Subject() == "vrrp"
+		if e.Instance != instance || !waits && !changesState {
+			continue
+		}
+		open = slices.DeleteFunc(open, func(o node.Entry) bool { return o.Node == e.Node })
+		if waits && e.To == "" {
+			open = append(open, e)
+		}
+	}
+	return open
+}
+
+func showWaits(w io.Writer, waiting []node.Entry) {
+	for _, e := range waiting {
+		console.Hanging(w, "", console.Clean(fmt.Sprintf("%s has not preempted since %s: %s", e.Node,
+			e.Time.UTC().Format("15:04:05"), e.Detail)))
+		console.Say(w, "\n")
+	}
 }
 
 // showAll prints a story with at most so many rows of events.
