@@ -253,7 +253,9 @@ func TestFirewallOnBackup(t *testing.T) {
 	w.ctl("d1", "push", w.write("probe.conf", pairConf+"cluster {\n vip_probe 192.168.2.240 80\n}\n"))
 	w.owned(15*time.Second, "d1", vip, pair...)
 	w.ctl("d1", "drain", "d1", "--yes")
+	time.Sleep(6 * time.Second) // the host checks that followed the move are over
 	w.dropPort("d1", "80")
+	w.comesToPrint(5*time.Second, "d2", "status -o json", `"reason": "host"`) // the next periodic run is later
 	w.comesToPrint(45*time.Second, "d2", "status", "DEGRADED", "the firewall drops client packets")
 	served := func() {
 		t.Helper()
@@ -262,7 +264,7 @@ func TestFirewallOnBackup(t *testing.T) {
 		}
 	}
 
-	w.prints("d1", "undrain d1", 0, "no VIP moves back")
+	w.prints("d1", "undrain d1", 0, "no VIP moves back", "d1 is less fit than d2: it would drop")
 	w.steady(6*time.Second, "d2", vip, pair...)
 	w.comesToPrint(10*time.Second, "d2", "status", "stays owner for now", "would drop client traffic", "d1 !path.finding")
 	w.comesToPrint(10*time.Second, "d2", "why VI_1", "d1 has not preempted since")

@@ -11,6 +11,7 @@ import (
 	"quorate/node/doctor"
 	"quorate/node/host/clock"
 	"quorate/node/host/examine"
+	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/query"
 	"quorate/node/host/internal/synprobe"
 	"quorate/node/internal/pathcheck"
@@ -40,6 +41,10 @@ type dataPath struct {
 	// once, because it would preempt within seconds.
 	reportFrom time.Duration
 	examining  bool
+	// firewall brings the next run forward, so that a planned move meets no old result. hastenFrom limits how often.
+	firewall   *nft.Changes
+	hastenFrom time.Duration
+	took       time.Duration // the last run
 	findings   []node.Condition
 	blocks     []doctor.Finding // the findings that make this host unfit
 }
@@ -75,10 +80,18 @@ func (w *worker) watchDataPath() {
 			d.blocks = nil
 			w.tellFitness()
 		}
-	} else if now >= d.examineAt && !d.examining {
+	} else if !d.examining && d.isDue(now) {
 		d.examining = true
-		go w.examinePath(cfg)
+		go w.examinePath(cfg, d.examineAt == 0 && w.cfg.Clustered())
 	}
+}
+
+func (d *dataPath) isDue(now time.Duration) bool {
+	if now >= d.hastenFrom && d.firewall.Happened() {
+		d.hastenFrom = now + max(examineAgain, examineShare*d.took)
+		return true
+	}
+	return now >= d.examineAt
 }
 
 // probeTargets yields the services on VIPs that this host does not hold.
@@ -111,7 +124,11 @@ func (w *worker) probePath(dev string, p pathcheck.Probe) {
 	})
 }
 
-func (w *worker) examinePath(cfg *config.Config) {
+func (w *worker) examinePath(cfg *config.Config, watchFirewall bool) {
+	if watchFirewall {
+		changes := nft.WatchChanges(w.loop.Context())
+		w.loop.Do(func() { w.path.firewall = changes })
+	}
 	began := clock.Instant()
 	found, _ := query.Guard(w.cfg.Log, func() ([]doctor.Finding, error) {
 		return examine.DataPath(w.loop.Context(), cfg), nil
@@ -122,7 +139,8 @@ func (w *worker) examinePath(cfg *config.Config) {
 	}
 	w.loop.Do(func() {
 		d := &w.path
-		d.examining, d.examineAt = false, now+min(max(pause, examineShare*(now-began)), examineAtLeast)
+		d.examining, d.took = false, now-began
+		d.examineAt = now + min(max(pause, examineShare*d.took), examineAtLeast)
 		if len(d.findings) > 0 {
 			began = d.findings[0].SinceAt
 		}
