@@ -2,6 +2,7 @@ package directors
 
 import (
 	"slices"
+	"strings"
 
 	"quorate/internal/released"
 	"quorate/node"
@@ -27,6 +28,10 @@ func (h Health) failed(name string) bool {
 	})
 }
 
+func (h Health) tracks(name string) bool {
+	return slices.ContainsFunc(h.Trackers, func(t node.TrackerStatus) bool { return t.Name == name })
+}
+
 // failedOnAll reports whether an element of failingOnAll was failing on every director that elects, whatever it cost.
 func failedOnAll(all []Health, tracker string) (failed bool) {
 	for _, h := range all {
@@ -37,6 +42,28 @@ func failedOnAll(all []Health, tracker string) (failed bool) {
 		failed = failed || at >= 0
 	}
 	return failed
+}
+
+// replacesFailure reports whether an element of failingOnAll has taken the place of a tracker that was failing: in
+// each instance that it affects, on every director. A renamed script is the common case.
+func replacesFailure(was, is []Health, tracker string) bool {
+	_, name, _ := strings.Cut(tracker, " ")
+	for _, now := range is {
+		at := slices.IndexFunc(was, func(h Health) bool { return h.Director == now.Director })
+		if at < 0 {
+			continue
+		}
+		replaced := func(old string) bool { return was[at].failed(old) && was[at].tracks(old) && !now.tracks(old) }
+		for _, in := range now.Instances {
+			if !slices.Contains(released.Instance(in).Failing, name) {
+				continue
+			}
+			if old := was[at].status().Instance(in.Name); old == nil || !slices.ContainsFunc(released.Instance(*old).Failing, replaced) {
+				return false
+			}
+		}
+	}
+	return len(was) > 0
 }
 
 // explainsFault reports whether an instance and its sync group are in FAULT only for what was failing at h already.

@@ -116,7 +116,7 @@ func Regressions(was, is []Health, n int64) (out []Regression, unowned []string)
 	out = append(out, worsePrimaries(was, is, n)...)
 	before := failingOnAll(was)
 	for _, t := range failingOnAll(is) {
-		if !slices.Contains(before, t) && !failedOnAll(was, t) {
+		if !slices.Contains(before, t) && !failedOnAll(was, t) && !replacesFailure(was, is, t) {
 			out = append(out, regression(problem.OwnerCheck, t, "", "%s fails on every director%s", t, whyFails(is, t)))
 		}
 	}

@@ -35,3 +35,22 @@ func TestEarlierFailureIsNotBlamed(t *testing.T) {
 		}
 	}
 }
+
+// A push that renames a failing script and gives it a weight ends an outage.
+func TestRenamedFailureIsNotBlamed(t *testing.T) {
+	director := func(state, script string, health vrrp.Health) []Health {
+		h := Health{Director: "d1", Instances: []node.InstanceStatus{{Name: "V", State: state}},
+			Trackers: []node.TrackerStatus{{Name: script, Kind: vrrp.TrackScript.String(), Health: health.String(), Exit: 1}}}
+		if health == vrrp.HealthBad {
+			h.Instances[0].Failing = []string{script}
+		}
+		return []Health{h}
+	}
+	after := director("MASTER", "web2", vrrp.HealthBad)
+	if list, _ := Regressions(director("FAULT", "web", vrrp.HealthBad), after, 2); len(list) > 0 {
+		t.Errorf("the old script was failing: %v", list)
+	}
+	if list, _ := Regressions(director("MASTER", "web", vrrp.HealthGood), after, 2); len(list) != 1 {
+		t.Errorf("the old script was passing: %v", list)
+	}
+}

@@ -31,6 +31,7 @@ type tracker struct {
 	stale   string          // why the latest attempts of a built-in check were skipped
 	staleAt time.Duration
 	pushed  int64 // the generation that added or changed it, until it first passes
+	blamed  int64 // the same, unless it replaces a tracker that was failing: then that one's
 	silence silence
 }
 
@@ -41,7 +42,8 @@ type TrackerStatus struct {
 	Health string `json:"health"`         // unknown, good, bad or disabled
 	Exit   int    `json:"exit,omitempty"` // of a script: how it ended last
 	Value  int    `json:"-"`              // of a file: its number; of a process: how many run
-	// FailsSince is the generation that added or changed a tracker which has failed ever since.
+	// FailsSince is the generation that added or changed a tracker which has failed ever since, unless the tracker
+	// that it replaced was failing already.
 	FailsSince int64  `json:"fails_since,omitempty"`
 	Check      string `json:"check,omitempty"`   // of a script: the kind of its built-in check
 	Primary    bool   `json:"primary,omitempty"` // the script should pass on exactly one director
@@ -60,7 +62,7 @@ func (e *Elector) Trackers() []TrackerStatus {
 		s := TrackerStatus{Kind: t.Config().Kind.String(), Name: t.Config().Name,
 			Health: t.Health().String(), Exit: t.exit, Value: t.Value()}
 		if t.Health() == vrrp.HealthBad {
-			s.FailsSince = t.pushed
+			s.FailsSince = min(t.pushed, t.blamed)
 			if t.script != nil || t.Config().Kind == vrrp.TrackProcess {
 				s.Detail = fmt.Sprintf("%.*s", maxDetail, t.Detail())
 			}
@@ -74,6 +76,14 @@ func (e *Elector) Trackers() []TrackerStatus {
 		out = append(out, s)
 	}
 	return out
+}
+
+// failsAndMakesWayFor reports whether a push changes or removes a failing tracker while it adds another of that kind.
+// A primary script fails on most directors by design.
+func (t *tracker) failsAndMakesWayFor(added vrrp.TrackerConfig, used map[named]bool) bool {
+	c := t.Config()
+	replaced := c.Kind == added.Kind && (c.Name == added.Name || !used[named{c.Kind, c.Name}])
+	return replaced && t.Health() == vrrp.HealthBad && (t.script == nil || !t.script.Primary.V)
 }
 
 // named identifies a tracker.
@@ -114,13 +124,16 @@ func (e *Elector) configureTrackers(c *config.Config) {
 		if at >= 0 {
 			t.Tracker, t.judged, t.running, t.due, t.since, t.exit = old[at].Tracker, old[at].judged,
 				old[at].running, old[at].due, old[at].since, old[at].exit
-			t.pushed, t.stale, t.staleAt = old[at].pushed, old[at].stale, old[at].staleAt
+			t.pushed, t.blamed, t.stale, t.staleAt = old[at].pushed, old[at].blamed, old[at].stale, old[at].staleAt
 			if t.keepsIfSilent() {
 				t.silence = old[at].silence
 			}
 			t.Reconfigure(cfg)
 		} else if t.Tracker, t.due = vrrp.NewTracker(cfg), e.now; !e.causes.First {
-			t.pushed = e.generations.Number
+			t.pushed, t.blamed = e.generations.Number, e.generations.Number
+			if at := slices.IndexFunc(old, func(o *tracker) bool { return o.failsAndMakesWayFor(cfg, used) }); at >= 0 {
+				t.blamed = min(old[at].pushed, old[at].blamed)
+			}
 		}
 		e.trackers = append(e.trackers, t)
 	}

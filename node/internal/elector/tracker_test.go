@@ -40,3 +40,25 @@ func TestResultOfReplacedScript(t *testing.T) {
 		}
 	}
 }
+
+// A script that replaces a failing one is not blamed on its push.
+func TestFailureThatOutlivesItsScript(t *testing.T) {
+	text := strings.Replace(routeScriptConf, "DNS_CHECK {\nname a\n}\nrise 2\nfall 2\ninit_fail", "script /old", 1)
+	e := NewElector()
+	for generation, name := range []string{"dns", "renamed"} {
+		c, found := config.Parse("f", config.Files{"f": strings.ReplaceAll(text, "dns", name)}, config.Options{})
+		if found.HasErrors() {
+			t.Fatal(found)
+		}
+		e.Step(0, event.Configure{Config: c, Generation: int64(generation + 1)})
+		e.Step(0, event.Tick{})
+		for _, a := range e.Ready() {
+			if run, ok := a.(event.RunScript); ok {
+				e.Step(0, event.ScriptResult{Script: name, Question: run.Question, ExitCode: 1})
+			}
+		}
+	}
+	if s := e.Trackers()[0]; s.Health != "bad" || s.FailsSince == 2 {
+		t.Errorf("%+v, want a failure from before generation 2", s)
+	}
+}
