@@ -20,13 +20,14 @@ func (x One) failedCheck(in node.InstanceStatus) string {
 }
 
 // healthy returns the director with the highest priority that passes its checks and holds or could take
-// the instance, or "".
-func (d All) healthy(owner claim, withOwner bool) (name string) {
+// the instance, or "". One that fails clients whom the target would serve is not healthy.
+func (d All) healthy(owner claim, target One, withOwner bool) (name string) {
 	best := 0
 	for _, x := range d.List {
 		i := d.instance(x.Name, owner.in.Name)
 		able := withOwner && x.Name == owner.node || d.unfit(x.Name, i, owner.in) == ""
-		if able && x.failedCheck(*i) == "" && i.Priority > best {
+		if able && x.failedCheck(*i) == "" && i.Priority > best &&
+			!forecast.Fitness(x.status(), target.status(), owner.in.Name).FailsClients() {
 			name, best = x.Name, i.Priority
 		}
 	}
@@ -41,8 +42,8 @@ func (d All) whileFailing(to One, owner claim) (priority int, err error) {
 		return 0, nil
 	}
 	fix := "fix the cause on " + to.Name + " (clusterctl events " + shellescape.Quote(check) + ")"
-	if other := d.healthy(owner, true); other != "" {
-		if spare := d.healthy(owner, false); spare != "" {
+	if other := d.healthy(owner, to, true); other != "" {
+		if spare := d.healthy(owner, to, false); spare != "" {
 			fix += ", or use --to " + shellescape.Quote(spare)
 		}
 		return 0, refuse(fix, "%s cannot take %s: its check %s fails, and %s is healthy", to.Name, name, check, other)
