@@ -207,7 +207,9 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	if !answer.Until.IsZero() {
 		until = answer.Until.UTC().Format(time.DateTime) + " UTC"
 	}
+	var unfit []string
 	missing := func(st *health.Status) string {
+		unfit = unfitBackups(st, m.req)
 		if m.req.Instance != "" && m.req.Undo {
 			nameWinners(st, answer.Moves)
 		}
@@ -245,6 +247,11 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		}
 		sourcenat.List(answer.SourceNAT).Show(w)
 		m.showOutcome(w, answer, late, took)
+		if m.req.Undo && (late != "" || len(answer.Moves) == 0) {
+			for _, line := range unfit {
+				console.Say(w, "! %s\n", console.Clean(line))
+			}
+		}
 		console.Say(w, "%s\n", console.Clean(summary(until)))
 		for _, s := range answer.Stays {
 			console.Say(w, "! %s\n", console.Clean(s.String()))
