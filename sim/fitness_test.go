@@ -103,3 +103,25 @@ func TestFitness(t *testing.T) {
 		})
 	}
 }
+
+// With short adverts, the owner's answer from before its check recovered must not let an unfit backup preempt.
+func TestCheckRecoversOnBoth(t *testing.T) {
+	t.Parallel()
+	conf := strings.NewReplacer("virtual_router_id", "version 3\n advert_int 0.1\n virtual_router_id",
+		"weight -80", "interval 0.02\n weight -80").Replace(twoArmedConf)
+	for phase := range 20 {
+		c := newSchedule(t, 1)
+		c.do("world nodes=(d1,d2) client=c1 lans=2 real=(rs1@10.0.1.221,rs2@10.0.1.222,rs3)")
+		c.do("push\n%s", conf)
+		for verb := range strings.SplitSeq("run 5s;drain d1;cut d1>rs1 d1>rs2;run 80s;script d1 chk exit=1;undrain d1;run 1s;"+
+			"script d2 chk exit=1;run 2s", ";") {
+			c.do("%s", verb)
+		}
+		c.do("run %dms", 1+50*(phase/2))
+		c.do("script d2 chk exit=0")
+		c.do("run %dms", 20+100*(phase%2)) // with and without an advert in between
+		for verb := range strings.SplitSeq("script d1 chk exit=0;run 5s;expect owner=d2", ";") {
+			c.do("%s", verb)
+		}
+	}
+}

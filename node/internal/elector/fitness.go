@@ -65,6 +65,7 @@ type rival struct {
 	weakened  bool  // and another advert has come since then
 	answer    *peers.OwnerFitness
 	heardAt   time.Duration // the answer
+	shared    bool          // this director then had all the faults of the answer
 	askAt     time.Duration // not before
 }
 
@@ -147,6 +148,7 @@ func (i *instance) ownerAnswered(e *Elector, a peers.OwnerFitness) {
 	}
 	if a.Facts != nil && a.Priority <= r.priority { // not from before its priority fell
 		r.answer, r.heardAt, r.fell, r.weakened = &a, e.now, false, false
+		r.shared = !fitness.OwnerFails(a.Facts, new(i.fitness(e)))
 		i.react(e, nil)
 	}
 }
@@ -159,6 +161,7 @@ func (i *instance) contest(e *Elector) policy.Contest {
 	if r.answer != nil && !r.weakened {
 		c.Owner, c.Stale = r.answer.Facts, e.now-r.heardAt >= max(answerLife, i.m.MasterDownInterval())
 		c.Weakened = r.answer.Resigns && !c.Stale
+		c.Shared = r.shared && e.now-r.heardAt < askOwnerEvery+i.m.MasterDownInterval()
 	}
 	return c
 }

@@ -72,6 +72,8 @@ type Contest struct {
 	Own   fitness.Facts
 	Owner *fitness.Facts // by its own last answer; nil if there is none
 	Stale bool           // that answer is old, although the owner's priority has not fallen since
+	// Shared says that this director had the owner's faults too when it got the answer, and that the next one is due.
+	Shared bool
 	// Weakened says that the owner wants to leave, or that its priority has fallen and it has not said why.
 	Weakened bool
 	WaitOver bool // flows_wait has passed since a preemption was first prevented

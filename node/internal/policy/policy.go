@@ -128,7 +128,7 @@ func (c *Contest) protectsOwner(a fitness.Answer) bool {
 	case c.owner() == nil: // it may be failing, which is worse than a minor fault here
 		minor := a.Reason == fitness.CheckFails || a.Reason == fitness.LacksServer
 		return !c.WaitOver && (!minor || c.unsynced())
-	case fitness.OwnerFails(c.Owner, &c.Own):
+	case fitness.OwnerFails(c.Owner, &c.Own) && !c.Shared: // otherwise the owner may have recovered as well
 		return false
 	case a.AboutConnections() && (c.Bounded || c.Owner.Sync == fitness.SyncOff):
 		return !c.WaitOver
