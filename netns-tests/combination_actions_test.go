@@ -155,11 +155,20 @@ func (s *combinedSite) losePower(*rand.Rand) {
 
 // loseCable has the owner's cable out for longer than its checks take.
 func (s *combinedSite) loseCable(*rand.Rand) {
-	const checksFail = 12 * time.Second // delay_loop, and two attempts that time out
+	checksFail := 12 * time.Second // two attempts that time out
+	if s.needsIPVS() {
+		// Frequent checks would restore the real servers before the director preempts, whatever it knows of them.
+		s.file.slowChecks, checksFail = true, checksFail+time.Minute
+		s.judge.step("push the default delay_loop", promise{}, s.push)
+	}
 	d := s.owner()
 	p := promise{outage: s.takeoverTime(), to: anyOther, only: s.usedBy(d), lasts: true, watch: checksFail}
 	s.judge.step("pull the cable of "+d, p.because("link-down", d), func() { s.check(s.lab.Host(d).Link(false)) })
 	s.judge.step("plug in the cable of "+d, s.failback().because("link-up", d), func() { s.check(s.lab.Host(d).Link(true)) })
+	if s.file.slowChecks {
+		s.file.slowChecks = false
+		s.judge.step("push the short delay_loop", promise{}, s.push)
+	}
 }
 
 // takeoverTime returns how long the VIPs may be out when the owner's host goes silent.

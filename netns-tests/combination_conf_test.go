@@ -69,6 +69,8 @@ func (c combination) routedFamilies() []siteVIP {
 type siteFile struct {
 	directors []string
 	revision  int // an odd one has a further VIP and other weights
+	// slowChecks leaves delay_loop at its default of 60 s.
+	slowChecks bool
 }
 
 func (s *combinedSite) render(f siteFile) string {
@@ -92,7 +94,10 @@ func (s *combinedSite) render(f siteFile) string {
 			s.renderInstance(line, f, v, 51+i)
 		}
 		if v.balanced {
-			line("virtual_server %v %d {\n protocol TCP\n lb_kind DR\n delay_loop 1\n connect_timeout 5", v.addr, farmPort)
+			line("virtual_server %v %d {\n protocol TCP\n lb_kind DR\n connect_timeout 5", v.addr, farmPort)
+			if !f.slowChecks {
+				line(" delay_loop 1")
+			}
 			line(map[bool]string{false: " lb_algo wrr", true: " lb_algo mh\n mh-port"}[v.routed])
 			for _, server := range []string{"rs1", "rs2"} {
 				line(" real_server %v %d {\n  weight %d\n  TCP_CHECK {\n   delay_before_retry 1\n  }\n }",
