@@ -61,7 +61,8 @@ var seconds = map[string]time.Duration{
 	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
 	"TestCombinations/pair-lvs-dual-raft": 75,
-	"TestSyncOverTime":                    140, "TestSyncOfTrio": 110, "TestSyncIsMeasured": 90, "TestSyncOfExistingTable": 70,
+	"TestSyncOverTime":                    140, "TestSyncOfTrio": 110, "TestSyncIsMeasured": 120, "TestSyncOfExistingTable": 70,
+	"TestFitnessWithoutEtcd": 130, "TestServingBesideKeepalived": 90, "TestCableReturns": 80, "TestSyncInMixedPair": 45,
 	"TestFromOneHostToThree": 190, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
 	"TestECMPConnections/sequence-frr": 100, "TestECMPHealth/cuts-bird": 80, "TestECMPShares/2-bird": 60,
 	"TestECMPWithoutSync/control-bird": 60, "TestECMPOwnerWithNAT/power-frr": 40,

@@ -189,7 +189,7 @@ func (f finding) words() (subject, text, todo string) {
 	if !slices.Contains(elsewhere, f.Kind) && todo != "" {
 		todo = "on " + on + ": " + todo
 	} else if todo != "" && !f.known { // it may be a trap
-		todo = on + " says: " + todo
+		todo = on + map[bool]string{false: " says: ", true: " say: "}[len(f.on) > 1] + todo
 	}
 	return subject, text, todo
 }

@@ -1,6 +1,7 @@
 package directors
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -47,7 +48,7 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
 		if to != "" {
 			if m, err = d.move(in.Name, from.Name, to); err != nil {
-				return nil, nil, err
+				return nil, nil, d.suggestShared(err, in, o)
 			}
 			m.VIPs = in.VIPs
 		}
@@ -87,6 +88,18 @@ func (d All) successor(in node.InstanceStatus, drain node.VIPOrder,
 		return elected.Name, "", orders
 	}
 	return fittest.Name, "", steered
+}
+
+// suggestShared adds to the refusal of a local drain that one with quorum could choose a director that serves.
+func (d All) suggestShared(err error, in node.InstanceStatus, drain node.VIPOrder) error {
+	var no *Refusal
+	if backups, _ := d.backups(in, drain.Node); drain.Local && errors.As(err, &no) && len(backups) > 1 {
+		fittest := forecast.Line(backups, in.Name)[0]
+		if !forecast.Fitness(fittest, d.status(drain.Node), in.Name).FailsClients() {
+			no.Todo = "with quorum, a drain without --local chooses " + fittest.Name + ". Otherwise, " + no.Todo
+		}
+	}
+	return err
 }
 
 // steers reports whether an override is the brief failover that came with a drain.

@@ -1,6 +1,7 @@
 package directors
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -59,6 +60,10 @@ func TestDrainChoosesTheFittest(t *testing.T) {
 func TestLocalDrainBesideASilentDirector(t *testing.T) {
 	drain := node.VIPOrder{Node: "d1", Local: true}
 	all := impaired(fitness.Facts{Host: fitness.Names{List: []string{"a"}}}, "d2")
+	var no *Refusal
+	if _, _, err := all.Drain(drain, false); !errors.As(err, &no) || !strings.Contains(no.Todo, "chooses d3") {
+		t.Errorf("d3 is fit, and the refusal is %#v", err)
+	}
 	all.List[2] = One{Name: "d3", Unreached: true}
 	if _, moves, err := all.Drain(drain, false); err == nil {
 		t.Errorf("d2 drops client traffic, but the moves are %+v", moves)
