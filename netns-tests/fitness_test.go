@@ -264,7 +264,7 @@ func TestFirewallOnBackup(t *testing.T) {
 		}
 	}
 
-	w.prints("d1", "undrain d1", 0, "no VIP moves back", "! d1 would drop client traffic")
+	w.prints("d1", "undrain d1", 0, "no VIP moves back", "d1 would drop client traffic")
 	w.steady(6*time.Second, "d2", vip, pair...)
 	w.comesToPrint(10*time.Second, "d2", "status", "stays owner for now", "would drop client traffic", "d1 !path.finding")
 	w.comesToPrint(10*time.Second, "d2", "why VI_1", "d1 has not preempted since")

@@ -171,6 +171,9 @@ func TestBFDCheck(t *testing.T) {
 			path := bfdFile(t, 1, "10.9.0.2", "")
 			if alone {
 				hosttest.AddIP(t, br, "10.9.0.1/24")
+				// Without a second port, the bridge would lose its carrier, which is no evidence against the server.
+				port, _ := hosttest.Cable(t)
+				hosttest.Must(t, netlink.LinkSetMaster(port, br))
 			} else {
 				startInside(t, "--worker=a", "director", fmt.Sprintf(bfdAddresses, 1, 1), path, dir)
 			}
