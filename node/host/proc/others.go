@@ -70,9 +70,9 @@ func FindOthers() Others {
 
 // speakers are programs that take part in VRRP. Their names count where their open files are not
 // shown: a clusterd that its unit lets do less than others may not look at what is root's.
-var speakers = []string{keepalived, "vrrpd"}
+var speakers = []string{keepalived, vrrpd}
 
-const keepalived = "keepalived"
+const keepalived, vrrpd = "keepalived", "vrrpd"
 
 // isSpeaker says whether a process is one whose files are not shown, in this network namespace, and
 // the first of its program.
@@ -157,7 +157,7 @@ func FindBalancers() Others {
 }
 
 // processOf returns a process's name and its parent's number, of "pid (name) state ppid …"; nothing
-// if there is none.
+// if there is none. An impostor has no name.
 func processOf(pid string) (name, parent string) {
 	b, _ := os.ReadFile(filepath.Join("/proc", pid, "stat"))
 	_, rest, _ := strings.Cut(string(b), "(")
@@ -168,5 +168,8 @@ func processOf(pid string) (name, parent string) {
 	if f := strings.Fields(rest[at+1:]); len(f) > 1 {
 		parent = f[1]
 	}
-	return rest[:at], parent
+	if name = rest[:at]; isImpostor(pid, name) {
+		return "", parent
+	}
+	return name, parent
 }
