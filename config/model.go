@@ -64,7 +64,7 @@ type Global struct {
 	ScriptUser            Value[string]
 	ScriptGroup           Value[string]
 	EnableScriptSecurity  Value[bool]
-	Umask                 Value[int] // of scripts, 0177
+	Umask                 Value[int] // of scripts and dump files, 0177
 	// garp defaults that instances inherit when unset: vrrp_garp_master_* …
 	GARPMasterRepeat        Value[int]
 	GARPMasterDelay         Value[time.Duration]

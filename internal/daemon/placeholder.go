@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -79,7 +80,7 @@ func (s *settings) relayDump(sig syscall.Signal, log *slog.Logger) {
 	}
 	for ; time.Since(asked) < 2*time.Second; time.Sleep(10 * time.Millisecond) {
 		if text, err := os.ReadFile(from); err == nil {
-			if err := replaceDump(filepath.Join(os.TempDir(), name), text); err != nil {
+			if err := replaceDump(filepath.Join(os.TempDir(), name), text, s.dumpMode(from)); err != nil {
 				log.Warn("Cannot write "+name, "error", err)
 			}
 			return
@@ -87,14 +88,26 @@ func (s *settings) relayDump(sig syscall.Signal, log *slog.Logger) {
 	}
 }
 
+// dumpMode returns the mode of a relayed dump: by --umask, or else as the member has written it.
+func (s *settings) dumpMode(original string) os.FileMode {
+	if s.umask >= 0 {
+		return 0o666 &^ os.FileMode(s.umask)
+	}
+	if info, err := os.Stat(original); err == nil {
+		return info.Mode().Perm()
+	}
+	return 0o600
+}
+
 // replaceDump closes the file after the rename, because readers wait for inotify's IN_CLOSE_WRITE under its name.
-func replaceDump(path string, text []byte) error {
+func replaceDump(path string, text []byte, mode os.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if _, err = f.Write(text); err == nil {
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Chmod(mode)); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

@@ -282,7 +282,7 @@ func writeHeard(b *strings.Builder, ours []node.Detail, heard []node.HeardRouter
 }
 
 // Write puts a dump where keepalived does: into TMPDIR or /tmp. It replaces the file as a whole,
-// and a link that somebody put there is not followed.
+// and a link that somebody put there is not followed. The file's mode follows keepalived's umask.
 func (s Snapshot) Write(k Dump, dir string) (string, error) {
 	b, err := s.Render(k)
 	if err != nil {
@@ -294,8 +294,11 @@ func (s Snapshot) Write(k Dump, dir string) (string, error) {
 	}
 	path := filepath.Join(dir, k.String())
 	_, err = f.Write(append(b, '\n'))
-	// Readable for monitoring, like keepalived's file. It contains no secrets.
-	if err = cmp.Or(err, f.Chmod(0o644)); err == nil {
+	mode := os.FileMode(0o600) // a script's arguments may be passwords
+	if s.Config != nil && s.Config.Global.Umask.Set {
+		mode = 0o666 &^ os.FileMode(s.Config.Global.Umask.V)
+	}
+	if err = cmp.Or(err, f.Chmod(mode)); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	// Readers wait for IN_CLOSE_WRITE, which carries the name that the file has when it is closed.

@@ -193,3 +193,17 @@ func TestDumpBackup(t *testing.T) {
 		}
 	}
 }
+
+// A dump has the arguments of scripts, so only keepalived's umask makes it readable for others.
+func TestDumpMode(t *testing.T) {
+	for line, want := range map[string]os.FileMode{"": 0o600, "umask 0022": 0o644, "umask 0027": 0o640} {
+		cfg, _ := config.Parse("f", config.Files{"f": "global_defs {\n" + line + "\n}\n"}, config.Options{})
+		path, err := Snapshot{Config: cfg}.Write(Data, t.TempDir())
+		hosttest.Must(t, err)
+		info, err := os.Stat(path)
+		hosttest.Must(t, err)
+		if info.Mode().Perm() != want {
+			t.Errorf("with %q the mode is %v, want %v", line, info.Mode(), want)
+		}
+	}
+}
