@@ -3,6 +3,7 @@ package takeovercmd
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -27,6 +28,8 @@ func differences(theirs []instance, ofServices []string, own *api.NodeStatus) er
 		if i.State != k.state {
 			found = append(found, fmt.Sprintf("%s is %s in keepalived, but %s in clusterd (%s)", k.name, k.state,
 				i.State, strings.TrimSuffix(i.Reason+": "+i.Detail, ": ")))
+		} else if i.State == "BACKUP" && !i.Master.IsValid() { // it starts as BACKUP whatever it hears
+			found = append(found, fmt.Sprintf("clusterd has accepted no advert from the owner of %s%s", k.name, rejections(i)))
 		}
 		for _, vip := range k.vips {
 			if !hasVIP(i, vip) {
@@ -42,6 +45,14 @@ func differences(theirs []instance, ofServices []string, own *api.NodeStatus) er
 		found = append(found[:shown], fmt.Sprintf("and %d more", more))
 	}
 	return errors.New(strings.Join(found, "; "))
+}
+
+// rejections names the reasons for which an instance has rejected adverts.
+func rejections(i node.InstanceStatus) string {
+	if len(i.Rejected) == 0 {
+		return ""
+	}
+	return " (it rejects adverts for: " + strings.Join(slices.Sorted(maps.Keys(i.Rejected)), ", ") + ")"
 }
 
 // is reports whether clusterd's instance is the same virtual router. It may have another name.
