@@ -38,7 +38,7 @@ func Render(c *cli.Session) *cobra.Command {
 		Long: `Print FILE as one director reads it, one statement per line, with conditions,
 variables, repetitions and includes expanded. Use - for standard input. Without
 FILE, print the active generation. Passwords are masked unless you give
---show-secrets.
+--show-secrets, which also warns about each line that keepalived would drop.
 
 With -o json the output is {node, text, statements, tree, diagnostics}.
 "statements" is the text as structured data, and "tree" holds the parsed
@@ -151,6 +151,9 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 		err = printObject(c, doc)
 	} else {
 		warnSkippedIncludes(c, file, withoutNotes(ds), "the output")
+		if po.ShowSecrets { // only then can keepalived run the output
+			warnNotInKeepalived(c, ds)
+		}
 		_, err = io.WriteString(c.Out, text)
 	}
 	if err != nil || !ds.HasErrors() {
@@ -161,6 +164,18 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 		input.ShowDiagnostics(c.Err, ds, file.Source)
 	}
 	return console.ExitCode(api.CodeInvalid.ExitCode())
+}
+
+// warnNotInKeepalived names the lines that keepalived would drop, such as a built-in check.
+func warnNotInKeepalived(c *cli.Session, ds config.Diagnostics) {
+	dropped := slices.DeleteFunc(slices.Clone(ds), func(d config.Diagnostic) bool { return d.Code != "not-in-keepalived" })
+	for _, d := range dropped {
+		console.Say(c.Err, "clusterctl: warning: %s: %s\n", console.Clean(d.Pos.String()), console.Clean(d.Message))
+	}
+	if len(dropped) > 0 {
+		console.Say(c.Err, "  hint: keepalived drops such lines, and a vrrp_script without a script line. Replace them "+
+			"before keepalived reads this output\n")
+	}
 }
 
 // settingsTree returns the explicit settings of a configuration, for printObject.
