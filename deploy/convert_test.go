@@ -35,6 +35,7 @@ func testKeepalivedToCluster(t *testing.T, dist string) {
 		h.must("d2", "clusterctl wait --for=healthy && clusterctl init --convert --address 192.168.2.211 | grep unchanged")
 		for _, d := range []string{"d1", "d2"} {
 			h.must(d, "systemctl is-active keepalived && [ $(pgrep -cx keepalived) = 1 ]")
+			h.must(d, "clusterctl doctor | tee findings; [ -s findings ] && ! grep -E 'able keepalived|take-over' findings")
 		}
 		h.must("d2", "clusterctl get | grep '@d2 *priority 100'")
 	})

@@ -60,14 +60,16 @@ type Facts struct {
 	NoSpeaker string          // why clusterbgp was not found; empty: it was, or it is not needed
 	Swap      bool            // the host has some
 	Boot      map[string]bool // whether systemd starts a unit at boot; nil: there is no systemd
-	State     *Disk           // of the state directory
-	Tables    Tables
-	Named     map[netip.Addr]string // files of proxies that name a virtual address
-	Listening []netip.AddrPort      // TCP; invalid addresses are any
-	Stuck     []Stuck
-	Listened  bool // for adverts
-	Heard     []Heard
-	MSS       int // that the default route announces; 0: what the interface allows
+	// FollowsKeepalived says that keepalived.service is quorate's, and that this member owns VIPs only while it runs.
+	FollowsKeepalived bool
+	State             *Disk // of the state directory
+	Tables            Tables
+	Named             map[netip.Addr]string // files of proxies that name a virtual address
+	Listening         []netip.AddrPort      // TCP; invalid addresses are any
+	Stuck             []Stuck
+	Listened          bool // for adverts
+	Heard             []Heard
+	MSS               int // that the default route announces; 0: what the interface allows
 }
 
 // Interface is one of the host.

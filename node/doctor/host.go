@@ -143,7 +143,11 @@ func (p *patient) checkBoot() {
 		p.add(Warning, "systemctl enable clusterd",
 			"systemd does not start clusterd at boot").Why = "this director stays down after a reboot"
 	}
-	if p.Boot["clusterd"] && p.Boot["keepalived"] && !p.runsNothing() {
+	switch {
+	case p.FollowsKeepalived && !p.Boot["keepalived"]:
+		p.add(Warning, "systemctl enable keepalived", "systemd does not start keepalived at boot").Why =
+			"this director owns VIPs only while that service runs, so it would own none after a reboot"
+	case !p.FollowsKeepalived && p.Boot["clusterd"] && p.Boot["keepalived"] && !p.runsNothing():
 		p.add(Warning, "systemctl disable keepalived",
 			"systemd starts both clusterd and "+
 				"keepalived at boot").Why = "after a reboot, both daemons may own the VIPs"

@@ -22,6 +22,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/conntab"
+	"quorate/internal/dropin"
 	"quorate/internal/sibling"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
@@ -65,7 +66,11 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 		return f
 	}
 	f.Synced = synced()
-	f.OtherVRRP = others()
+	placeholder := 0
+	if pidFile := dropin.Follows(stateDir); stateDir != "" && pidFile != "" {
+		f.FollowsKeepalived, placeholder = true, dropin.Running(pidFile)
+	}
+	f.OtherVRRP = others(placeholder)
 	f.Running = running()
 	f.Swap = lines("/proc/swaps") > 1
 	f.Boot = boot()
@@ -227,10 +232,11 @@ func synced() *bool {
 // ours begins the names of clusterd's processes.
 const ours = "clusterd"
 
-func others() string {
+// others names the other VRRP daemons. placeholder is the PID of keepalived.service on a member, which runs no VRRP.
+func others(placeholder int) string {
 	var out []string
 	for name := range strings.SplitSeq(string(proc.FindOthers()), ", ") {
-		if name != "" && !strings.HasPrefix(name, ours) {
+		if name != "" && !strings.HasPrefix(name, ours) && !strings.HasSuffix(name, fmt.Sprintf("(pid %d)", placeholder)) {
 			out = append(out, name)
 		}
 	}
