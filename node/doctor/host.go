@@ -34,8 +34,8 @@ func hostChecks() []Check {
 			"this director cannot save a push, or loses its state at the next reboot",
 			(*patient).checkDisk},
 		{"boot",
-			"Whether systemd starts clusterd at boot, and whether it also starts keepalived",
-			"after a reboot, clusterd is not running or competes with keepalived for the VIPs",
+			"Whether systemd starts clusterd at boot, and keepalived only on a member that depends on that service",
+			"after a reboot, clusterd is not running, owns no VIP, or competes with keepalived for the VIPs",
 			(*patient).checkBoot},
 	}
 }

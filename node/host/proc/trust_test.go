@@ -44,7 +44,9 @@ func TestCredentialsOf(t *testing.T) {
 
 // A shell that calls itself keepalived, and has a child of that name, counts only if it is root's.
 func TestKeepalivedOfAnotherUser(t *testing.T) {
-	testenv.NeedRoot(t)
+	if testenv.NeedRoot(t); !hosttest.InNetns(t) { // where no other test looks for a keepalived
+		return
+	}
 	const nobody = 65534
 	for _, uid := range []uint32{0, nobody} {
 		cmd := exec.Command("/bin/sh", "-c", "printf keepalived >/proc/self/comm; exec 3<&0; { echo; read -r _ <&3; } & wait")
