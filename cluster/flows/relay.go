@@ -92,6 +92,7 @@ type address struct {
 	earlier   time.Duration // the previous value of since
 	lostAt    time.Duration // somebody else has claimed it since; 0: nobody has
 	claimedAt time.Duration // by this director, and it has not got it yet
+	grantedAt time.Duration // this director's last claim
 	unsure    bool          // whether its owner in the table claimed it before or after it came here
 	released  bool          // nothing more is to be said
 	missed    bool          // others have told what was not given to the kernel
@@ -340,6 +341,10 @@ func (r *Relay) lookUpOwners(replaced bool) {
 		}
 		if mine && !a.mine {
 			a.filter(r.stillRefreshes)
+			if !a.here && r.now >= r.releaseAt(a) { // the log was slow, and its rows may be newer than the reports
+				r.dropStale(a, func(i *item) bool { return r.t.row(i.entry) == nil })
+			}
+			a.grantedAt = r.now
 		}
 		if !a.here && !v.Released && v.Owner != "" && v.Owner != r.self {
 			a.unread = false // that director's kernel counts

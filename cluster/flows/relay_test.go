@@ -138,3 +138,19 @@ func TestSnapshot(t *testing.T) {
 		t.Errorf("%d connections are left", n)
 	}
 }
+
+// After a split brain, the loser reports its connections even if the log takes seconds to accept its claim.
+func TestLoserOfSplitBrainWaitsForTheLog(t *testing.T) {
+	for _, election := range []time.Duration{time.Second, 5 * time.Second} {
+		w, d1, d2 := pairWithOwner(t)
+		w.rivals, w.leaderAt = true, w.now+3*time.Second+election
+		d2.takes(vip, true)
+		w.run(2 * time.Second)
+		d2.says(many(0, 40, 1)...)
+		w.run(time.Second)
+		d2.takes(vip, false)
+		if w.run(20 * time.Second); len(d1.kernel) != 40 {
+			t.Errorf("after an election of %v, the owner has %d of 40 connections", election, len(d1.kernel))
+		}
+	}
+}

@@ -117,7 +117,7 @@ func (r *Relay) release() *claim {
 // releaseAt is when an address is given up that has left.
 func (r *Relay) releaseAt(a *address) time.Duration {
 	if a.len() > 0 && (a.mine || a.lostAt == 0) {
-		return max(a.since, r.joinedAt) + 2*formerWords
+		return max(a.since, r.joinedAt, a.grantedAt) + 2*formerWords
 	}
 	return a.since + LastWords
 }

@@ -35,6 +35,8 @@ type world struct {
 	committed func()            // called after each log entry, if set
 	trace     func(format string, args ...any)
 
+	leaderAt time.Duration // proposals wait until then, as during an election
+
 	clockStopped bool // the table's, as without a leader
 	counts       bool // the kernels answer a Count
 	pools        []connsync.Pool
@@ -394,7 +396,7 @@ func (d *director) propose(a Propose) {
 		byte(d.requests)}
 	l := logged{data: a.Entry(id), by: d, work: d.work, id: a.ID}
 	d.trace("%s", logEntry(l.data))
-	group, takes := d.group, 1+d.upTo(10*time.Millisecond)
+	group, takes := d.group, 1+d.upTo(10*time.Millisecond)+max(0, d.leaderAt-d.now)
 	commit := func() {
 		if group == d.world.group {
 			d.commit(l)
