@@ -35,6 +35,14 @@ func (s *Service) RepeatFitness() {
 	}
 }
 
+// reported returns the status for a client. The fitness is updated first, so that a drain that follows "in sync" is
+// not refused for an earlier loss.
+func (s *Service) reported() api.Flows {
+	f := s.Status()
+	s.setLacking(f)
+	return f
+}
+
 // setLacking reports the VIPs whose connections a repair has not brought into the kernel.
 func (s *Service) setLacking(f api.Flows) {
 	var vips []netip.Addr

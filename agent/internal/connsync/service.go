@@ -122,7 +122,7 @@ func (s *Service) initialSyncDone() {
 }
 
 // HandleLocal returns this director's sync state.
-func (s *Service) HandleLocal(*http.Request) (any, error) { return s.Status(), nil }
+func (s *Service) HandleLocal(*http.Request) (any, error) { return s.reported(), nil }
 
 // HandleCluster returns the sync state of all directors.
 func (s *Service) HandleCluster(r *http.Request) (any, error) {
@@ -156,6 +156,6 @@ func (s *Service) states(ctx context.Context, wanted func(name string) bool) []a
 		witness[m.Name] = m.Witness
 	}
 	return fleet.Ask(ctx, s.fleet, func(name string) bool { return !witness[name] && wanted(name) },
-		func(context.Context) (api.Flows, error) { return s.Status(), nil },
+		func(context.Context) (api.Flows, error) { return s.reported(), nil },
 		func(ctx context.Context, c *api.Client) (api.Flows, error) { return c.OwnFlows(ctx) })
 }
