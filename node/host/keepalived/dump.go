@@ -281,8 +281,8 @@ func writeHeard(b *strings.Builder, ours []node.Detail, heard []node.HeardRouter
 	}
 }
 
-// Write puts a dump where keepalived does: into TMPDIR or /tmp. It replaces the file as a whole,
-// and a link that somebody put there is not followed. The file's mode follows keepalived's umask.
+// Write writes a dump into dir, with the mode that keepalived's umask allows. It replaces the file atomically, and
+// does not follow a symbolic link at its path.
 func (s Snapshot) Write(k Dump, dir string) (string, error) {
 	b, err := s.Render(k)
 	if err != nil {

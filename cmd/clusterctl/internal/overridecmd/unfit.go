@@ -17,7 +17,8 @@ func unfitBackups(st *health.Status, req api.MoveRequest) (lines []string) {
 		for _, c := range l.Next {
 			line := fmt.Sprintf("%s %v", c.Node, c.Fitness)
 			named := req.Instance != "" || req.Node == c.Node
-			if named && c.Unfit != "" && c.Fitness.Reason != "" && l.Owner != "" && !slices.Contains(lines, line) {
+			lessFit := l.Owner != "" && c.Unfit != "" && c.Fitness.Reason != ""
+			if named && lessFit && !slices.Contains(lines, line) {
 				lines = append(lines, line)
 			}
 		}
