@@ -15,6 +15,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/api/health"
+	"quorate/internal/problem"
 )
 
 // TestHostileAnswers has d1 ask a member that answers whatever it likes, with the key that d1
@@ -75,7 +76,7 @@ func TestHostileAnswers(t *testing.T) {
 				}
 			}
 			for _, p := range st.Problems {
-				if strings.Contains(p.Text, "d2") {
+				if strings.Contains(p.Text, "d2") && p.Code != problem.Skew { // the answers have a fixed time
 					say("%s\n  -> %s\n", p.Text, p.Todo)
 				}
 			}

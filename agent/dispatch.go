@@ -2,12 +2,15 @@ package agent
 
 import (
 	"context"
+	"slices"
 
+	"quorate/agent/internal/healer"
 	"quorate/agent/internal/notifier"
 	"quorate/agent/internal/workers"
 	"quorate/agent/metrics"
 	"quorate/cluster"
 	"quorate/cluster/rollout"
+	"quorate/internal/fitness"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -41,6 +44,10 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 		return
 	}
 	u := s.workers.Observe(name, m)
+	if u.Complete {
+		s.healer.Wake()
+		s.shareLoss(u.Instances)
+	}
 	if u.Complete && len(u.Instances) > 0 {
 		s.peers.PublishInstances(u.Instances)
 	}
@@ -78,7 +85,19 @@ func (s *Server) publishOwned(list []node.InstanceStatus) {
 	}
 }
 
-// fromPeer routes the topics of the metrics and the notifications, and reports whether it knows the
+// topicLoss says that the sender's link loses packets. It has no data, and is repeated with each status.
+const topicLoss = "loss"
+
+func (s *Server) shareLoss(list []node.InstanceStatus) {
+	if slices.ContainsFunc(list, func(in node.InstanceStatus) bool {
+		return in.Fitness != nil && slices.Contains(in.Fitness.Host.List, fitness.Loss)
+	}) {
+		s.fleet.NoteLoss(s.self.ID().ID)
+		_ = s.peers.Publish(topicLoss, nil) // it fails only for an invalid topic
+	}
+}
+
+// fromPeer routes the topics of the metrics, healing and the notifications, and reports whether it knows the
 // topic.
 func (s *Server) fromPeer(from cluster.Member, topic string, data []byte) bool {
 	switch topic {
@@ -87,6 +106,10 @@ func (s *Server) fromPeer(from cluster.Member, topic string, data []byte) bool {
 			s.self.Log.Warn("ignoring an invalid VIP ownership report from a member", "member", from.Name,
 				"error", err)
 		}
+	case topicLoss:
+		s.fleet.NoteLoss(from.ID)
+	case healer.Topic:
+		s.healer.Alarm()
 	case notifier.Topic:
 		if err := s.notifier.Messenger.Hear(data); err != nil {
 			s.self.Log.Warn("ignoring an invalid record of sent notifications from a member",

@@ -192,7 +192,7 @@ func TestStateFixtures(t *testing.T) {
 		commit            string
 		tokens, rs, users bool // releases with users also have drain
 		// schema is the least version: 6 if generation 3 has more than 16 MiB, 7 if it has "flows off" in a service,
-		// 8 if it has keep_if_silent.
+		// 8 if it has keep_if_silent, 9 if it has heal.
 		schema    int
 		variables bool
 		checks    bool // generation 3 has built-in checks, "primary" and an anycast route
@@ -211,6 +211,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "59830fb1", tokens: true, rs: true, users: true, schema: 7, variables: true, checks: true},
 		{commit: "fa8ea598", tokens: true, rs: true, users: true, schema: 7, variables: true, checks: true},
 		{commit: "7297d747", tokens: true, rs: true, users: true, schema: 8, variables: true, checks: true},
+		{commit: "31f05bcb", tokens: true, rs: true, users: true, schema: 9, variables: true, checks: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
@@ -262,6 +263,9 @@ func TestStateFixtures(t *testing.T) {
 				if found.HasErrors() || len(c.Primaries()) != 1 || len(c.Cluster.RouteTracks()) != 1 ||
 					c.Primaries()[0].KeepIfSilent.V != (tc.schema >= 8) {
 					t.Errorf("generation 3 has lost its checks: %v", found)
+				}
+				if len(c.Cluster.Heal) > 0 != (tc.schema >= 9) {
+					t.Errorf("generation 3 has the heal lines %v", c.Cluster.Heal)
 				}
 			}
 			if tc.tokens {

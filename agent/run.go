@@ -71,6 +71,7 @@ func Run(ctx context.Context, cfg Config) error {
 	wg.Go(func() { s.keepStoreOpen(ctx) })
 	wg.Go(func() { s.members.Run(ctx) })
 	wg.Go(func() { s.overrides.Watch(ctx) })
+	wg.Go(func() { s.healer.Run(ctx) })
 	wg.Go(func() { s.connsync.Sharing.Run(ctx) })
 	wg.Go(func() { s.notifier.Messenger.Run(ctx) })
 	wg.Go(s.notifier.Reload)

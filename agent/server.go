@@ -18,6 +18,7 @@ import (
 	"quorate/agent/internal/configs"
 	"quorate/agent/internal/connsync"
 	"quorate/agent/internal/follower"
+	"quorate/agent/internal/healer"
 	"quorate/agent/internal/httpapi"
 	"quorate/agent/internal/inspect"
 	"quorate/agent/internal/leader"
@@ -103,6 +104,7 @@ type Server struct {
 
 	connsync   *connsync.Service
 	overrides  *overrides.Service
+	healer     *healer.Service
 	members    *membership.Service
 	storeAdmin *storeadmin.Service
 	configs    *configs.Service
@@ -148,6 +150,7 @@ func newServer(cfg Config) (*Server, error) {
 
 	s.overrides = &overrides.Service{Self: self, Store: store, Auth: s.auth, Workers: s.workers,
 		Fleet: s.fleet, ConnSync: s.connsync, Peers: s.peers}
+	s.healer = healer.New(healer.Config{Self: self, Workers: s.workers, Peers: s.peers, Overrides: s.overrides})
 	s.storeAdmin = &storeadmin.Service{Self: self, Store: store, Auth: s.auth, Peers: s.peers,
 		Fleet: s.fleet, Version: cfg.Version}
 	s.members = &membership.Service{Self: self, Store: store, Gate: s.gate, Auth: s.auth, Peers: s.peers,
@@ -219,7 +222,7 @@ func (s *Server) nodeStatus() api.NodeStatus {
 	s.overrides.Describe(&st)
 	st.StaleKeys = s.self.Trust.StaleKeys(st.Store.Members)
 	st.Conditions = slices.Concat(s.self.Conditions(), s.gate.Callers.Conditions(st.Time), st.Conditions,
-		s.monitor.Remarks())
+		s.monitor.Remarks(), s.healer.Conditions())
 	st.Missing = api.MissingOf(st.Conditions)
 	return st
 }

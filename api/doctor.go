@@ -95,7 +95,9 @@ func AddConditions(r *doctor.Report, list []node.Condition) {
 			continue
 		}
 		// Both workers may report the same, and the report has fresh versions of the background findings.
-		if slices.Contains(r.Findings, f) || c.Kind == node.EventPathFinding {
+		rechecked := c.Kind == node.EventPathFinding &&
+			slices.ContainsFunc(doctor.Checks(), func(k doctor.Check) bool { return k.Name == string(c.Case) })
+		if slices.Contains(r.Findings, f) || rechecked {
 			continue
 		}
 		r.Findings = append(r.Findings, f)

@@ -8,6 +8,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/fitness"
 	"quorate/node"
 	"quorate/node/announce"
 )
@@ -30,6 +31,8 @@ type NodeStatus struct {
 	Counts     node.ServiceCounts    `json:"service_counts"`
 	Heard      []node.HeardRouter    `json:"heard,omitempty"` // whose VRRP adverts arrive on its interfaces
 	Trackers   []node.TrackerStatus  `json:"trackers,omitempty"`
+	// Probes are a sample of this director's test connections through the VIPs.
+	Probes []fitness.Probe `json:"probes,omitempty"`
 	// Orders are what operators want of any director's virtual addresses, as far as it knows.
 	Orders []node.VIPOrder `json:"orders,omitempty"`
 	// BGP has the sessions and routes, if the configuration has a bgp block.

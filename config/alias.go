@@ -134,6 +134,17 @@ func Merge(name string, nodes []string, mains map[string]string, src func(node s
 	return newImporter().Merge(name, nodes, mains, src)
 }
 
+// FileEdit is a change to a director's own file, for MergeEdits. From and To are results of Merge for that Director
+// alone. With Replace, To is the director's whole part. An empty Director means all.
+type FileEdit = importer.Edit
+
+// MergeEdits applies edits to the directors' parts of a valid configuration, and merges the parts as Merge does. A
+// setting that an edit does not touch stays as it is. The text is empty if there is nothing to change, and if a
+// setting differs from both sides of its edit: the diagnostics then list those conflicts.
+func MergeEdits(name string, nodes []string, main string, files Files, edits ...FileEdit) (string, Diagnostics) {
+	return newImporter().MergeEdits(name, nodes, main, files, edits)
+}
+
 func newImporter() importer.Importer {
 	return importer.Importer{Schema: theSchema(),
 		Lint: func(main string, src Source, id string) Diagnostics { return Lint(main, src, Options{ConfigID: id}) },

@@ -46,6 +46,8 @@ type Cluster struct {
 	Webhooks []Webhook
 	// PathChecks is path_checks: probe the virtual servers, and run doctor's data-path checks; on.
 	PathChecks Value[bool]
+	// Heal are the heal lines: on or off. See Config.Heals.
+	Heal []ForInstances `json:",omitzero"`
 	// Probes are the services that vip_probe lines name.
 	Probes []Value[netip.AddrPort]
 	// BGP is the bgp block, or nil.
@@ -181,6 +183,8 @@ func clusterRules() []rule {
 		webhookRule(G),
 		{block: G, keyword: "path_checks", args: 1,
 			set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Cluster.PathChecks })},
+		{block: G, keyword: "heal", args: anyWords, set: forInstances(
+			func(d *decoder) *[]ForInstances { return &d.cfg.Cluster.Heal }, "on", "off")},
 		{block: G, keyword: "vip_probe", args: 2, set: addProbe},
 	}
 }
@@ -239,7 +243,7 @@ func forInstances(list func(*decoder) *[]ForInstances, values ...string) setter 
 // lists are the lines that may name instances, by their keyword.
 func (c *Cluster) lists() []clusterList {
 	return []clusterList{{"takeover", c.Takeover}, {"without_quorum", c.WithoutQuorum}, {"fence", c.Fence},
-		{"dead_interval", c.DeadIntervals}}
+		{"dead_interval", c.DeadIntervals}, {"heal", c.Heal}}
 }
 
 type clusterList struct {

@@ -124,6 +124,18 @@ func (d *decoder) checkVRIDs() {
 
 // checkStrict tells those who copied the line what it does to clients. Who says no_accept knows.
 func (d *decoder) checkStrict() {
+	for kw, v := range map[string]Value[bool]{"vrrp_strict": d.cfg.Global.VRRPStrict,
+		"vrrp_skip_check_adv_addr": d.cfg.Global.SkipCheckAdvAddr} {
+		if v.Set && !v.V {
+			hint := "delete this line on all routers"
+			if kw == "vrrp_strict" {
+				hint += ". Strict mode ignores authentication, so if an older keepalived runs the file, delete the " +
+					"authentication blocks with it"
+			}
+			d.Warnf(v.Pos, "version-dependent", kw, hint,
+				"quorate and keepalived 2.3 read this as off, but older keepalived ignores the argument and turns %s on", kw)
+		}
+	}
 	mute := map[Pos][]string{}
 	for _, i := range d.cfg.Instances {
 		if i.Strict.V && !i.Accept.V && !i.Accept.Set && len(i.VIPs)+len(i.ExcludedVIPs) > 0 {

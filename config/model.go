@@ -42,6 +42,7 @@ type Config struct {
 	servers  []netip.Addr      // see SomeRealServers
 
 	skippedLines Diagnostics // see Skipped
+	asKeepalived bool
 }
 
 // Global is global_defs.

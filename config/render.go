@@ -384,6 +384,16 @@ func (x *crossCheck) priorities(name string, all []placed) {
 	}
 }
 
+// weighs reports whether a tracker can change an instance's priority.
+func (c *Config) weighs(i *Instance) bool {
+	weighted := func(t Track) bool { return t.Weight.V != 0 }
+	byScript := func(t Track) bool {
+		return !t.Weight.Set && slices.ContainsFunc(c.Scripts, func(s *Script) bool { return s.Name == t.Name && s.Weight.V != 0 })
+	}
+	return len(i.TrackFiles)+len(i.WeightedIfaces) > 0 || slices.ContainsFunc(i.TrackScripts, byScript) ||
+		slices.ContainsFunc(slices.Concat(i.TrackScripts, i.TrackServices, i.TrackProcesses, i.TrackBFDs), weighted)
+}
+
 // samePriority finds directors between which nothing in the file decides.
 func (x *crossCheck) samePriority(name string, all []placed) {
 	for k, p := range all {
@@ -408,8 +418,12 @@ func (x *crossCheck) samePriority(name string, all []placed) {
 			x.Errorf(pos, "same-priority", "priority", hint,
 				"%s: each of these directors would own the VIPs at startup", text)
 		} else if !slices.ContainsFunc(p.TrackScripts, func(t Track) bool { return x.configs[p.node].MarksPrimary(t.Name) }) {
+			when := ""
+			if x.configs[p.node].weighs(p.Instance) {
+				when = " while the tracked weights are equal"
+			}
 			x.Warnf(pos, "same-priority", "priority", hint,
-				"%s; the highest IP address would win the election", text)
+				"%s; the highest IP address would win the election%s", text, when)
 		}
 	}
 }

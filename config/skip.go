@@ -11,6 +11,7 @@ import (
 // start still has errors. A file without such lines is read only once.
 func ParseAsKeepalived(main string, src Source, opt Options) (*Config, Diagnostics) {
 	cfg, found := Parse(main, src, opt)
+	cfg.asKeepalived = true
 	if !importer.Skips(found) {
 		return cfg, found
 	}
@@ -26,7 +27,7 @@ func ParseAsKeepalived(main string, src Source, opt Options) (*Config, Diagnosti
 	if ds.HasErrors() {
 		return cfg, found
 	}
-	used.skippedLines = skipped
+	used.skippedLines, used.asKeepalived = skipped, true
 	ds = slices.Concat(ds, skipped)
 	ds.Sort()
 	return used, ds
@@ -34,3 +35,7 @@ func ParseAsKeepalived(main string, src Source, opt Options) (*Config, Diagnosti
 
 // Skipped returns a warning for each line that ParseAsKeepalived left out or used only in part.
 func (c *Config) Skipped() Diagnostics { return c.skippedLines }
+
+// AsKeepalived reports whether ParseAsKeepalived has read the configuration. Its daemon stands in for a keepalived
+// of any version, and accepts the adverts that any of them accepts.
+func (c *Config) AsKeepalived() bool { return c != nil && c.asKeepalived }

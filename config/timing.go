@@ -137,6 +137,7 @@ func (d *decoder) chooseTimings() {
 		}
 		d.checkTiming(u)
 	}
+	d.checkHeal()
 }
 
 const peerObstacle = `fast takeover is off because a "peer" line lists a router outside the cluster`

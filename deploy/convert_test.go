@@ -65,12 +65,45 @@ func testKeepalivedToCluster(t *testing.T, dist string) {
 	h.must("d1", "systemctl start keepalived")
 	h.must("client", "bash pair.sh await d1")
 
-	// The way back, as in the manual.
-	h.must("client", "bash pair.sh begin")
-	for _, d := range []string{"d2", "d1"} {
-		h.must(d, "clusterctl render --show-secrets >active.conf && mv active.conf /etc/keepalived/keepalived.conf")
-		h.must(d, "apt-get install -y ./keepalived.deb && systemctl enable --now keepalived && sleep 5")
-		h.must(d, "systemctl disable --now clusterd")
-	}
-	h.must("client", "sleep 5 && bash pair.sh end d1")
+	// Starting keepalived starts VRRP, or fails.
+	h.must("d1", "systemctl mask --now clusterd && ! systemctl restart keepalived")
+	h.must("d1", "systemctl unmask clusterd && systemctl restart keepalived && systemctl is-active clusterd")
+	h.must("client", "bash pair.sh await d1")
+
+	// The way back needs a file that keepalived can run, and keeps the check that was pushed.
+	h.must("d1", `clusterctl wait --for=healthy && clusterctl get --show-secrets | sed '/^ *script .etc/c HTTP_GET {\nurl {\npath /\n}\n}' | `+
+		`sed 's/advert_int 1/&\npreempt_below 50/' >own.conf && clusterctl push own.conf`)
+	h.quietly(func() {
+		h.must("d1", "! apt-get install -y ./keepalived.deb >out 2>&1 && cat out && grep 'keepalived has no preempt_below' out")
+		h.must("d1", "! systemctl is-active keepalived && ! systemctl is-enabled keepalived")
+		h.must("d1", "sed -i /preempt_below/d own.conf && clusterctl push own.conf")
+		h.must("d1", "clusterctl leave && dpkg --configure -a && systemctl is-enabled keepalived")
+		// The steps that the manual of release fa8ea598 gives.
+		h.must("d2", "clusterctl render --show-secrets >active.conf && mv active.conf /etc/keepalived/keepalived.conf")
+		h.must("d2", "apt-get install -y ./keepalived.deb && systemctl enable --now keepalived && sleep 5")
+		h.must("d2", "systemctl disable --now clusterd")
+	})
+	h.must("d1", "systemctl stop nginx")
+	h.must("client", "bash pair.sh await d2")
+}
+
+// testLeaveInTrouble returns members to keepalived while the other one is down, and while their own clusterd is.
+func testLeaveInTrouble(t *testing.T, dist string) {
+	h := keepalivedPair(t, dist)
+	h.must("d1", "apt-get install -y ./quorate_*.deb && clusterctl init --convert --address 192.168.2.210 2>&1 | "+
+		"tee out && grep 'stops keepalived' out")
+	h.must("d2", "apt-get install -y ./quorate_*.deb && clusterctl join --convert --address 192.168.2.211")
+	h.must("d2", "systemctl stop clusterd")
+	h.quietly(func() {
+		h.must("d1", "rm -f notified && ! clusterctl leave --timeout 10s 2>out && cat out && grep 'still a member' out")
+		h.must("d1", "systemctl is-active keepalived clusterd | grep -cx active | grep 2")
+		h.must("d1", "timeout 20 sh -c 'until clusterctl status | tee out | grep returned; do sleep 0.5; done' && cat out && "+
+			"! grep 'clusterctl reload' out && { clusterctl doctor | grep returned; }")
+	})
+	h.must("d2", "clusterctl leave && systemctl is-active keepalived")
+	h.quietly(func() {
+		h.must("d1", "apt-get remove -y quorate && systemctl is-enabled keepalived && test -e /var/lib/quorate/left/node.json")
+	})
+	h.must("d1", "systemctl stop keepalived")
+	h.must("client", "bash pair.sh await d2")
 }

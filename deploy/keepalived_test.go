@@ -48,7 +48,8 @@ func testKeepalived(t *testing.T, dist, upgrade string) {
 		h.must("d1", "! "+install+" -o DPkg::Pre-Install-Pkgs::=false && test -s /run/quorate-switch/pid")
 		h.must("d1", "timeout 20 sh -c 'while systemctl show keepalived | grep KillMode=none; do sleep 0.2; done'")
 		for _, d := range []string{"d2", "d1"} {
-			h.must(d, install)
+			h.must(d, "cp /var/lib/dpkg/info/keepalived.postrm /etc/init.d/keepalived") // stands for the init script
+			h.must(d, install+" && test -x /etc/init.d/keepalived")
 			h.must(d, isOurs)
 		}
 		h.must("d1", "dpkg --purge keepalived && grep log-detail /etc/default/keepalived && "+isOurs)
@@ -93,7 +94,12 @@ func testKeepalivedRPM(t *testing.T, dist string) {
 		h.must("d1", "bash pair.sh swap quorate-keepalived_*.rpm keepalived")
 		h.must("d1", isOurs)
 	})
-	h.must("d1", "bash pair.sh swap keepalived.rpm quorate-keepalived")
+	h.quietly(func() { h.must("d1", "bash pair.sh swap keepalived.rpm quorate-keepalived") })
 	h.must("d1", "! test -L /usr/sbin/keepalived && [ /proc/$(cat /run/keepalived.pid)/exe -ef /usr/sbin/keepalived ]")
 	h.must("client", "bash pair.sh await d1")
+
+	// An image build, in which no systemd runs, keeps the edited files too.
+	h.must("d2", "rm -r .rpmdb && bash pair.sh repack-rpm && rpm -i --nodeps quorate_*.rpm")
+	h.must("d2", "unshare --mount sh -c 'mount -t tmpfs run /run && bash pair.sh swap quorate-keepalived_*.rpm keepalived'")
+	h.must("d2", "grep priority /etc/keepalived/keepalived.conf && grep log-detail /etc/sysconfig/keepalived")
 }

@@ -1,12 +1,9 @@
 package deploy
 
 import (
-	"bufio"
 	"bytes"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -84,65 +81,5 @@ func testQuickStart(t *testing.T, deb string) {
 	for _, d := range directors {
 		h.must(d, "systemctl is-system-running || { systemctl --failed; false; }")
 		h.must(d, "systemctl show -p NRestarts clusterd | grep -x NRestarts=0")
-	}
-}
-
-// hosts are those of testdata/hosts.sh.
-type hosts struct {
-	*testing.T
-	dir   string
-	token string // the join token that was printed last
-}
-
-// freshHosts boots hosts, each given as NAME=ADDRESS, that end with the test.
-func freshHosts(t *testing.T, list ...string) *hosts {
-	t.Helper()
-	testenv.NeedRoot(t)
-	testenv.Need(t, "systemctl", "unshare", "nsenter", "ip")
-	h := &hosts{T: t, dir: t.TempDir()}
-	cmd := exec.Command("bash", append([]string{"testdata/hosts.sh", h.dir}, list...)...)
-	cmd.Stderr = t.Output()
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = in.Close()
-		if err := cmd.Wait(); err != nil {
-			t.Error(err)
-		}
-	})
-	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
-		t.Fatalf("hosts.sh: %q, %v", line, err)
-	}
-	return h
-}
-
-var joinToken = regexp.MustCompile(`quorate1\.\S+`)
-
-// must runs a command line on a host. If it asks, it gets the join token.
-func (h *hosts) must(host, command string) {
-	h.Helper()
-	on := func(command string) ([]byte, error) {
-		cmd := exec.CommandContext(h.Context(), filepath.Join(h.dir, "on"), host, command)
-		cmd.Stdin = strings.NewReader(h.token + "\n")
-		return cmd.CombinedOutput()
-	}
-	began := time.Now()
-	out, err := on(command)
-	h.Logf("%5.1f s  %s# %s", time.Since(began).Seconds(), host, command)
-	if err != nil {
-		log, _ := on("journalctl --no-pager -n 40")
-		h.Fatalf("%v\n%s\n---- the journal\n%s", err, out, log)
-	}
-	if token := joinToken.Find(out); token != nil {
-		h.token = string(token)
 	}
 }

@@ -27,7 +27,7 @@ func TestRelease(t *testing.T) {
 	here := release(t, root, version)
 	file := func(suffix string) string { return filepath.Join(here, "quorate_"+version+"_amd64."+suffix) }
 
-	// Four sequences run side by side, whatever -parallel is: the hosts and the guest often wait.
+	// Five sequences run side by side, whatever -parallel is: the hosts and the guest often wait.
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
@@ -41,10 +41,12 @@ func TestRelease(t *testing.T) {
 			testAnsible(t, version, next, file("deb"), file("rpm"), upgrade+"deb", upgrade+"rpm")
 		})
 	})
+	wg.Go(func() { t.Run("walk", func(t *testing.T) { testWalk(t, here, upgrade+"deb") }) })
 	t.Run("bgp", func(t *testing.T) { testBGP(t, file("deb"), upgrade+"deb") })
 	if testenv.Soak() {
 		t.Run("keepalived", func(t *testing.T) { testKeepalived(t, here, upgrade+"deb") })
 		t.Run("keepalived-to-cluster", func(t *testing.T) { testKeepalivedToCluster(t, here) })
+		t.Run("leave-in-trouble", func(t *testing.T) { testLeaveInTrouble(t, here) })
 		t.Run("keepalived-fallback", func(t *testing.T) { testKeepalivedFallback(t, here) })
 		t.Run("keepalived-rpm", func(t *testing.T) { testKeepalivedRPM(t, here) })
 		t.Run("pod", func(t *testing.T) { testPod(t, file("oci.tar")) })

@@ -47,6 +47,10 @@ var siteActions = []siteAction{
 	{"total-outage", everySite, (*combinedSite).loseEverything},
 	{"server-death", combination.needsIPVS, (*combinedSite).loseServer},
 	{"session-loss", reroutes, (*combinedSite).loseSession},
+	{"route-loss", healable, (*combinedSite).loseRoute},
+	{"gateway-loss", healable, grayAction(silentGateway.limit, (*combinedSite).setGatewaySilent)},
+	{"wrong-mtu", healable, grayAction(wrongMTU.limit, (*combinedSite).setWrongMTU)},
+	{"closed-port", healable, grayAction(closedPort.limit, (*combinedSite).setPortClosed)},
 	{"switchover", hasPrimary, (*combinedSite).switchOver},
 	{"primary-loss", hasPrimary, (*combinedSite).losePrimary},
 }

@@ -131,13 +131,27 @@ func coveringCombinations(seed uint64) (sites []combination) {
 	for {
 		best := slices.MaxFunc(all, func(a, b combination) int { return len(missing[a]) - len(missing[b]) })
 		if len(missing[best]) == 0 {
-			return sites
+			return withAllActions(sites, all)
 		}
 		for c, pairs := range missing {
 			missing[c] = slices.DeleteFunc(pairs, func(p traitPair) bool { return best[p.i] == p.a && best[p.j] == p.b })
 		}
 		sites = append(sites, best)
 	}
+}
+
+// withAllActions adds sites until each action meets every trait that allows it.
+func withAllActions(sites, all []combination) []combination {
+	for _, a := range siteActions {
+		for _, c := range all {
+			for i, value := range c {
+				if a.suits(c) && !slices.ContainsFunc(sites, func(s combination) bool { return s[i] == value && a.suits(s) }) {
+					sites = append(sites, c)
+				}
+			}
+		}
+	}
+	return sites
 }
 
 // The generated sites contain every valid pair of traits, and every action with every trait that allows it.

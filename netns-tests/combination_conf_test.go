@@ -71,6 +71,7 @@ type siteFile struct {
 	revision  int // an odd one has a further VIP and other weights
 	// slowChecks leaves delay_loop at its default of 60 s.
 	slowChecks bool
+	heal       bool // heal on, and a vip_probe for each VIP without LVS
 }
 
 func (s *combinedSite) render(f siteFile) string {
@@ -107,7 +108,7 @@ func (s *combinedSite) render(f siteFile) string {
 		}
 	}
 	if !s.has(standalonePair) {
-		s.renderCluster(line)
+		s.renderCluster(line, f)
 	}
 	return b.String()
 }
@@ -161,8 +162,16 @@ func (s *combinedSite) renderInstance(line func(string, ...any), f siteFile, v s
 	line(" }\n}")
 }
 
-func (s *combinedSite) renderCluster(line func(string, ...any)) {
+func (s *combinedSite) renderCluster(line func(string, ...any), f siteFile) {
 	line("cluster {")
+	if f.heal {
+		line(" heal on")
+		for _, v := range s.vips() {
+			if !v.balanced {
+				line(" vip_probe %v %d", v.addr, localPort)
+			}
+		}
+	}
 	if s.has(withLeases) {
 		line(" takeover quorum")
 	}

@@ -52,7 +52,7 @@ func TestCombinations(t *testing.T) {
 			} else {
 				t.Parallel()
 				needLab(t)
-				occupy(t, inNamespaces, 3*time.Minute)
+				occupy(t, inNamespaces, 8*time.Minute)
 			}
 			runCombination(t, c, seed, actions)
 		})

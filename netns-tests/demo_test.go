@@ -36,12 +36,13 @@ func TestDemo(t *testing.T) {
 	t.Parallel()
 	needLab(t)
 	for name, args := range map[string][]string{
-		"best": {"demo", "--level", bestLevel()},
-		"vip":  {"demo", "--level", "vip", "--fault", "cable"},
+		"best":  {"demo", "--level", bestLevel()},
+		"vip":   {"demo", "--level", "vip", "--fault", "cable"},
+		"route": {"demo", "--level", "vip", "--fault", "route"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			occupy(t, map[string]demand{"best": foreignGuest, "vip": inNamespaces}[name], estimate(t))
+			occupy(t, map[string]demand{"best": foreignGuest, "vip": inNamespaces, "route": inNamespaces}[name], estimate(t))
 			keep := t.TempDir()
 			out, err := exec.CommandContext(t.Context(), program(t, "clusterctl"),
 				append(args, "--keep", keep)...).CombinedOutput()
@@ -53,7 +54,7 @@ func TestDemo(t *testing.T) {
 			from, to := "d1", "d2"
 			// The example of the vip level has nopreempt, so the director that starts first can keep the
 			// VIP. Its successor must then be d1, which has the highest priority.
-			if first := firstOwner.FindSubmatch(out); name == "vip" && first != nil && string(first[1]) != "d1" {
+			if first := firstOwner.FindSubmatch(out); name != "best" && first != nil && string(first[1]) != "d1" {
 				from, to = string(first[1]), "d1"
 			}
 			for _, want := range []string{"result     ok", "capture    " + pcap, to + ": kernel has 192.168.2.240",
@@ -68,8 +69,8 @@ func TestDemo(t *testing.T) {
 			if name == "best" && !strings.Contains(string(out), "d1: power lost") {
 				t.Error("the default fault is not power loss")
 			}
-			if name == "vip" && !strings.Contains(string(out), "client: sent the first request that was lost") {
-				t.Error("the cable of the owner was pulled and the report knows of no lost request")
+			if name != "best" && !strings.Contains(string(out), "client: sent the first request that was lost") {
+				t.Error("the owner was cut off from the client and the report knows of no lost request")
 			}
 		})
 	}

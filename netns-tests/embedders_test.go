@@ -23,10 +23,31 @@ func TestEmbedders(t *testing.T) {
 	t.Parallel()
 	t.Run("dump and FIFO", dumpAndFifo)
 	t.Run("one namespace", daemonsInOneNamespace)
+	t.Run("read-only run", readOnlyRun)
 	if testenv.Soak() {
 		t.Run("neutron/keepalived", func(t *testing.T) { neutronRouters(t, false) })
 		t.Run("neutron/quorate", func(t *testing.T) { neutronRouters(t, true) })
 	}
+}
+
+// readOnlyRun starts a daemon that can write only beside its PID file, with an abbreviated option.
+func readOnlyRun(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "d1")
+	dir := t.TempDir()
+	conf := w.write("k.conf", "vrrp_instance V {\ninterface eth0\nvirtual_router_id 51\nadvert_int 0.2\nversion 3\n"+
+		"virtual_ipaddress {\n192.168.2.240\n}\n}\n")
+	w.start("d1", "unshare", "--mount", "sh", "-ec", `cp "$1" "$2/k.conf"; ln -s "$3" "$2/keepalived"
+mount -t tmpfs -o ro run /run; exec "$2/keepalived" --dont-f -l -f "$2/k.conf" -p "$2/pid"`,
+		"sh", conf, dir, copyProgram(w, "clusterd", dir))
+	w.owned(10*time.Second, "d1", vip, "d1")
+}
+
+// copyProgram copies a program out of the lab's /run.
+func copyProgram(w *world, name, dir string) string {
+	path := filepath.Join(dir, name)
+	w.check(os.WriteFile(path, readFile(w, program(w, name)), 0o755))
+	return path
 }
 
 // embedded is a daemon that was started under the name keepalived.

@@ -271,7 +271,7 @@ func TestFirewallOnBackup(t *testing.T) {
 	w.prints("d2", "failover VI_1 --to d1 --yes", 7, "d1 would fail clients", "--force")
 	w.prints("d2", "drain d2 --yes", 7, "d1 would fail clients", "--force")
 	served()
-	w.prints("d2", "failover VI_1 --to d1 --yes --force", 0, "warning: d1 may serve VI_1 worse than d2")
+	w.prints("d2", "failover VI_1 --to d1 --yes --force", 1, "warning: d1 may serve VI_1 worse than d2", "have not passed again")
 	w.ctl("d2", "failover", "VI_1", "--to", "d2", "--yes")
 	w.ctl("d2", "failover", "--undo", "VI_1")
 	w.steady(6*time.Second, "d2", vip, pair...)

@@ -170,3 +170,32 @@ vrrp_instance VI_1 {
 		t.Errorf("%d messages and %d mails, want %d: %+v", n, len(mails()), told, box.all())
 	}
 }
+
+// An operator's failover and its end are no warnings.
+func TestPlannedMovesAreInfo(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "d1", "d2", "client")
+	box := w.hook("client")
+	w.form(pair...)
+	w.ctl("d1", "push", w.write("k.conf", pairConf+"cluster {\n webhook json http://"+addresses["client"]+":8080 severity info\n}\n"))
+	for _, step := range [][2]string{{"", "owned by d1"}, {"failover VI_1 --yes", "from d1 to d2"}, {"failover --undo VI_1", "from d2 to d1"}} {
+		before := 0
+		if step[0] != "" {
+			before = len(box.all())
+			w.ctl("d1", strings.Fields(step[0])...)
+		}
+		w.eventually(20*time.Second, "an alert says "+step[1], func() (missing string) {
+			missing = "none does"
+			for _, m := range box.all()[before:] {
+				for _, a := range m.Alerts {
+					if step[0] != "" && a.Severity != "info" {
+						t.Fatalf("%s: %+v", step[0], a)
+					} else if strings.Contains(a.What, step[1]) {
+						missing = ""
+					}
+				}
+			}
+			return missing
+		})
+	}
+}

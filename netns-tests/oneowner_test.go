@@ -108,6 +108,30 @@ func TestOneOwnerByLease(t *testing.T) {
 	oneOwner(t, "cluster {\n takeover quorum\n}\n", 2, cut, ownerFaults[2])
 }
 
+// A daemon that restarts without a lease waits for one. Its host must stay silent meanwhile.
+func TestSilentWhileAwaitingLease(t *testing.T) {
+	t.Parallel()
+	testenv.Need(t, "nft")
+	w := newWorld(t, "d1", "d2", "d3", "client")
+	g := &rivals{world: w, name: "ours", hosts: []string{"d1", "d2", "d3"}, vip: vip}
+	w.form(g.hosts...)
+	w.ctl("d1", "push", "--watch", "0", w.write("ours.conf", "cluster {\n takeover quorum\n}\n"+
+		fmt.Sprintf(ownerConf, 51, g.priorities(), "0.2", vip)))
+	g.owned(15*time.Second, "", vip, g.hosts...)
+	g.sample()
+	old := g.owner()
+	w.drops("iifname "+old+" oifname != client", "oifname "+old+" iifname != client")
+	w.kill(old)
+	w.check(os.Remove(filepath.Join(w.runDir(old), "vrrp-leases"))) // as if its lease had just ended
+	time.Sleep(time.Second)                                         // the fence closes after three advert intervals
+	restarted := time.Now()
+	w.begin(old)
+	g.next(restarted, old, false)
+	if n := len(g.lan.Of([6]byte(w.lab.Host(old).MAC()), restarted)); n > 0 {
+		t.Errorf("%s answered %d times without a lease", old, n)
+	}
+}
+
 var ownerRounds = flag.Int("owner-rounds", 2, "how often TestOneOwner strikes an owner with each fault")
 
 // rivals are a group that has an address.

@@ -32,6 +32,7 @@ func TestVIPProbe(t *testing.T) {
 		"cluster {\n vip_probe 192.168.2.240 80\n vip_probe fd00::240 443\n}\n"))
 	w.comesToPrint(30*time.Second, "d1", "status", "CRITICAL", "!:443",
 		"192.168.2.240:80: all test connections to this service get no reply", "tested from d2")
+	w.prints("d1", "why 192.168.2.240:80", 0, "all test connections to this service get no reply")
 	w.prints("d1", "doctor", 1, "the firewall drops client packets to tcp 192.168.2.240:80")
 	w.sh("d1", "nft delete table inet block")
 	_ = six.Close()

@@ -46,6 +46,7 @@ var seconds = map[string]time.Duration{
 	// First, because a guest waits for them.
 	"TestConnectionsSurvive/form": 1000, "TestSyncOverTime/form": 1000, "TestSyncAcrossRestart/form": 1000,
 	"TestSyncBeforePlannedMove/form": 1000, "TestSyncOfExistingTable/form": 1000, "TestSyncOfTrio/form": 1000,
+	"TestSyncOfLargeTableRestarts/form": 1000, "TestSyncInMixedPairWithLastRelease/form": 1000,
 	"TestSyncIsMeasured/form": 1000, "TestSyncIsSelective/form": 1000, "TestSyncInMixedPair/form": 1000,
 
 	"TestPushesSurviveKills": 150, "TestLossAndLoad": 100, "TestOneMessageForAll": 95, "TestVerdict": 90,
@@ -57,11 +58,16 @@ var seconds = map[string]time.Duration{
 	"TestManual/docs-examples-postgres.md": 50, "TestPostgresFormerPrimary": 60,
 	"TestPrimary": 45, "TestPatroni": 65, "TestPatroniSoak": 120, "TestPatroniSilentSoak": 110,
 	"TestPatroniDeposedSoak":     120,
-	"TestDroppedDirectorReturns": 45, "TestVIPProbe": 75,
+	"TestDroppedDirectorReturns": 45, "TestVIPProbe": 75, "TestLostGateway": 40, "TestFaultyPort": 45,
+	"TestGrayFailures/nginx-2-route": 100, "TestHealingWithoutStore": 50, "TestGrayFailures/nginx-2-acl": 90, "TestBlockedProbesMoveNothing": 80,
+	"TestPlannedMovesAvoidFailedOwner": 110, "TestFaultsOutlastUpgrade": 80, "TestNoPreemptionWithoutListener": 55,
+	"TestHealingReturnsVIP": 100, "TestDeliveryIsRepaired": 80, "TestFirewallOnBackup": 100,
+	"TestMisdeliveredVIP":      60,
 	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
 	"TestCombinations/pair-lvs-dual-raft": 75,
 	"TestSyncOverTime":                    140, "TestSyncOfTrio": 110, "TestSyncIsMeasured": 120, "TestSyncOfExistingTable": 70,
+	"TestSyncOfLargeTableRestarts": 90, "TestSyncInMixedPairWithLastRelease": 45,
 	"TestFitnessWithoutEtcd": 130, "TestServingBesideKeepalived": 90, "TestCableReturns": 80, "TestSyncInMixedPair": 45,
 	"TestFromOneHostToThree": 190, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
 	"TestECMPConnections/sequence-frr": 100, "TestECMPHealth/cuts-bird": 80, "TestECMPShares/2-bird": 60,

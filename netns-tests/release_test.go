@@ -62,6 +62,9 @@ func buildReleases(dir string) {
 	if selected("TestUpgradeFromRelease") {
 		commits = append(commits, rollingFrom()...)
 	}
+	if selected("TestSyncInMixedPairWithLastRelease") {
+		commits = append(commits, fourthRelease)
+	}
 	if selected("TestSyncInMixedPair") {
 		commits = append(commits, thirdRelease)
 	}

@@ -96,14 +96,18 @@ func TestSyncOfTrio(t *testing.T) {
 	})
 }
 
-// Connections survive moves in both directions between release 25d85773 and this one, and the upgrade.
-func TestSyncInMixedPair(t *testing.T) {
+// Connections survive moves in both directions between an earlier release and this one, and the upgrade.
+func TestSyncInMixedPair(t *testing.T) { syncInMixedPair(t, thirdRelease) }
+
+func TestSyncInMixedPairWithLastRelease(t *testing.T) { syncInMixedPair(t, fourthRelease) }
+
+func syncInMixedPair(t *testing.T, release string) {
 	needReleases(t)
 	inSyncSite(t, false, func(s *syncSite) {
 		for _, d := range pair {
 			s.fail(d)
 			s.boot(d)
-			s.install(d, filepath.Join(os.Getenv(binEnv), thirdRelease))
+			s.install(d, filepath.Join(os.Getenv(binEnv), release))
 		}
 		s.start()
 		s.shared(0, pair...)

@@ -323,13 +323,19 @@ func TestSyncOfExistingTable(t *testing.T) {
 // sendRaw sends packets from clients that do not exist, so that nothing answers the real servers.
 func (s *syncSite) sendRaw(clients int, protocol byte, port uint16, tails ...[]byte) {
 	s.Helper()
+	s.sendRawFrom(0, clients, protocol, port, tails...)
+}
+
+// sendRawFrom is sendRaw, and skips the first clients.
+func (s *syncSite) sendRawFrom(first, clients int, protocol byte, port uint16, tails ...[]byte) {
+	s.Helper()
 	s.check(s.lab.Host("client").Do(func() error {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = unix.Close(fd) }()
-		for k := range clients {
+		for k := first; k < first+clients; k++ {
 			for _, tail := range tails {
 				packet := slices.Concat([]byte{0x45, 0, 0, 0, 0, 0, 0, 0, 64, protocol, 0, 0},
 					[]byte{100, 64 + byte(k>>16), byte(k >> 8), byte(k)}, vip.AsSlice(),

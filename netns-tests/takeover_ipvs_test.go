@@ -151,6 +151,27 @@ func takeOverServices(t *testing.T) {
 		}
 		return lacks(notified(), "down 222:80")
 	})
+
+	// On the way back, keepalived would start with the dead servers too.
+	staying, err := client.OpenMany(w.ctx, 2)
+	w.check(err)
+	defer staying.Close()
+	if r := w.tryCtl("d1", "leave", conf); r.code != 7 || !strings.Contains(r.err, "real server 192.168.2.222:80 of") {
+		t.Fatalf("leave must refuse while a real server is down:\n%v", r)
+	}
+	table = w.table("d1")
+	w.start("d1", w.keepalivedProgram(false), "-nl", "-f", conf)
+	w.eventually(5*time.Second, "keepalived starts", func() string {
+		if len(w.running("d1", "keepalived")) < 2 {
+			return "it has no checker"
+		}
+		return ""
+	})
+	w.ctl("d1", "leave", conf, "--force")
+	w.tableIs(10*time.Second, "d1", strings.Split(strings.TrimSpace(table), "\n")...)
+	if broken, err := staying.Ask(); broken > 0 {
+		t.Errorf("%d open connections broke on the way back: %v", broken, err)
+	}
 }
 
 // balancersInOneNamespace runs a daemon for each listener, as Octavia does. All name their group alike, two

@@ -85,7 +85,7 @@ vrrp_instance AH {
 }
 `
 
-// A keepalived pair with notify scripts becomes a cluster, as in "Migrate a running pair" of
+// A keepalived pair with notify scripts becomes a cluster, as in "Without the package" of
 // docs/from-keepalived.md. No request is lost and nothing is notified: not when take-over refuses, not when
 // clusterd is stopped beside keepalived, and not when it takes over.
 func TestTakeOverFromKeepalived(t *testing.T) {

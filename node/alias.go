@@ -50,6 +50,7 @@ const (
 	PolicyBroken               = event.PolicyBroken
 	CaseChecker                = event.CaseChecker
 	CaseKilled                 = event.CaseKilled
+	CaseLocal                  = event.CaseLocal
 	CasePrimary                = event.CasePrimary
 	CaseReboot                 = event.CaseReboot
 	CaseFirewall               = event.CaseFirewall
@@ -61,6 +62,7 @@ const (
 	CaseKeep                   = event.CaseKeep
 	OverrideDrain              = event.OverrideDrain
 	OverrideFailover           = event.OverrideFailover
+	OverrideHealing            = event.OverrideHealing
 	OverrideForced             = event.OverrideForced
 	OverrideDropped            = event.OverrideDropped
 	OverrideBarred             = event.OverrideBarred
@@ -88,6 +90,7 @@ const (
 	EventClusterLocal          = event.EventClusterLocal
 	EventClusterUpgrading      = event.EventClusterUpgrading
 	EventConfigApplied         = event.EventConfigApplied
+	EventConfigEdited          = event.EventConfigEdited
 	EventConfigFailed          = event.EventConfigFailed
 	EventConfigSkipped         = event.EventConfigSkipped
 	EventConfigRenamed         = event.EventConfigRenamed
@@ -122,6 +125,7 @@ const (
 	EventNotifySlow            = event.EventNotifySlow
 	EventPanicBegun            = event.EventPanicBegun
 	EventPanicOver             = event.EventPanicOver
+	EventVRRPHealing           = event.EventVRRPHealing
 	EventPathFinding           = event.EventPathFinding
 	EventRouteAnnounced        = event.EventRouteAnnounced
 	EventRouteCheckFailed      = event.EventRouteCheckFailed
@@ -419,6 +423,7 @@ type (
 	Answered       = event.Answered
 	OwnerSilent    = event.OwnerSilent
 	Fitness        = event.Fitness
+	Misdelivered   = event.Misdelivered
 	CatchUp        = event.CatchUp
 	Caught         = event.Caught
 	AskCaught      = event.AskCaught

@@ -27,7 +27,9 @@ func (d *director) electorVerb(c *command) bool {
 			Watch: c.HasArg("watch"), Seek: c.HasArg("seek"),
 			Lease: c.HasArg("lease")})
 	case "keepalived-service":
-		d.e.Step(d.now, Suspended{Why: map[string]string{"stopped": "keepalived is stopped"}[c.word(0)]})
+		ev := Suspended{Why: map[string]string{"stopped": "keepalived is stopped"}[c.word(0)]}
+		d.e.Step(d.now, ev)
+		d.s.Step(d.now, ev)
 	case "unfenced":
 		d.e.Step(d.now, Unfenced{Yes: c.word(0) == "yes"})
 	case "own-host":

@@ -45,11 +45,13 @@ func (r *release) sharedFiles(stage, native string) (all []file, err error) {
 		"deploy/clusterd.service":        "/usr/lib/systemd/system/",
 		"deploy/quorate-scripts.service": "/usr/lib/systemd/system/",
 		"deploy/net-namespace.conf":      "/usr/share/quorate/",
+		"deploy/package/hand-back":       "/usr/share/quorate/",
 		"deploy/quorate-backup.service":  "/usr/lib/systemd/system/",
 		"deploy/quorate-backup.timer":    "/usr/lib/systemd/system/",
 		"deploy/quorate.sysusers":        "/usr/lib/sysusers.d/quorate.conf",
 		"deploy/lintian-overrides":       "/usr/share/lintian/overrides/quorate",
 		"deploy/quorate.tmpfiles":        "/usr/lib/tmpfiles.d/quorate.conf",
+		"deploy/quorate.modprobe":        "/usr/lib/modprobe.d/00-quorate.conf", // of all files' values, the last counts
 		"deploy/apparmor/clusterd":       "/etc/apparmor.d/",
 	}
 	for _, pattern := range []string{

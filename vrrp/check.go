@@ -67,7 +67,7 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 	}
 	i.rx.otherList = nil
 	if !i.sameSender(p.Src) {
-		if err := d.checkAddrs(a.Addrs); err != nil && !slices.Contains(i.members.Addrs, p.Src) {
+		if err := d.checkAddrs(a.Addrs); err != nil && !i.toleratesList(d, p.Src) {
 			return err
 		} else if err != nil {
 			i.rx.otherList = err
@@ -77,6 +77,13 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		return reject(RejectStranger, "%v is not a member of this cluster", p.Src)
 	}
 	return d.checkPeer(p)
+}
+
+// toleratesList reports whether the received advert counts although its address list differs; see SetMembers.
+func (i *Instance) toleratesList(d *dialect, src netip.Addr) bool {
+	shared := func(a netip.Addr) bool { return slices.Contains(d.cfg.Addrs, a) }
+	return slices.Contains(i.members.Addrs, src) ||
+		i.members.Overlap && (d.peer(src) >= 0 || slices.ContainsFunc(i.rx.Addrs, shared))
 }
 
 // checkAuth is version 2: auth type, then password, or check value and sequence number of the AH.

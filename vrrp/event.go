@@ -128,6 +128,9 @@ type SetMembers struct {
 	// Only: these and unicast peers are all who may take part. Whatever a stranger sends, it is
 	// refused.
 	Only bool
+	// Overlap gives any router's address list the same tolerance, if it shares an address with ours or the
+	// sender is a unicast peer. keepalived accepts every list since 2.3.3; before, it refused all but its own.
+	Overlap bool
 }
 
 // Reassert has a MASTER advertise at once: something on this host, another VRRP daemon for

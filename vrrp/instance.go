@@ -237,7 +237,7 @@ func (i *Instance) Step(now time.Duration, ev Event) {
 	case SetDialects:
 		i.setDialects(e)
 	case SetMembers:
-		i.members = SetMembers{slices.Clone(e.Addrs), e.Only}
+		i.members = SetMembers{slices.Clone(e.Addrs), e.Only, e.Overlap}
 	case SetKeys:
 		i.setKeys(e)
 	case SetClock:

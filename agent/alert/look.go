@@ -50,9 +50,11 @@ func (m *Machine) look(st *health.Status) {
 	for _, p := range st.Problems {
 		if spec := problem.Lookup(p.Code); p.Verdict != health.Healthy && spec.Notifies() &&
 			!(spec.AsService() && services[p.Subject]) {
+			// A director whose own link loses packets is no witness either.
+			doubtful := p.Code == problem.Unreachable && (alone || p.ExplainedBy == problem.Code(node.EventPathFinding))
 			for _, a := range m.wrong(p, opened) {
 				// Of problems with one key, the worst comes first.
-				if found[a.Key].Key == "" && (!alone || p.Code != problem.Unreachable || m.isOpen(a.Key)) {
+				if found[a.Key].Key == "" && (!doubtful || m.isOpen(a.Key)) {
 					add(a)
 				}
 			}

@@ -62,6 +62,8 @@ func (r *record) explain(v health.VIPLine, now time.Time) {
 	r.alert.Because, r.alert.Cause = v.Because, strings.Join(reasons, ",")
 	if v.Cause.Planned() {
 		r.alert.Severity = config.SeverityInfo
+	} else if slices.Contains(v.Cause.Reasons, problem.FailedClients) { // its transition looks like a manual failover
+		r.alert.Severity = config.SeverityWarning
 	}
 	// A sender that failed may not have reported the previous owner. One that only lost the first election is none.
 	elected := slices.ContainsFunc(v.Cause.Reasons, func(r problem.Reason) bool {

@@ -2,11 +2,14 @@ package fleet
 
 import (
 	"context"
+	"errors"
 	"net"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"quorate/agent/internal/mss"
 )
 
 // deadAfter is for how long a connection may get no answer to what was sent. A host that has lost
@@ -18,18 +21,23 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: deadAfter, Interval: dea
 
 // Dialer is for connections to the port of a member.
 func Dialer(timeout time.Duration) *net.Dialer {
-	return &net.Dialer{Timeout: timeout, KeepAliveConfig: keepAlive, Control: endDead}
+	return &net.Dialer{Timeout: timeout, KeepAliveConfig: keepAlive, Control: tune}
 }
 
 // Listen opens the port of this member.
 func Listen(ctx context.Context, address string) (net.Listener, error) {
-	return (&net.ListenConfig{KeepAliveConfig: keepAlive, Control: endDead}).Listen(ctx, "tcp", address)
+	return (&net.ListenConfig{KeepAliveConfig: keepAlive, Control: tune}).Listen(ctx, "tcp", address)
 }
 
+func tune(_, _ string, c syscall.RawConn) error { return errors.Join(endDead(c), mss.Limit(c)) }
+
 // endDead has the kernel end a connection after deadAfter. Who is accepted inherits it.
-func endDead(_, _ string, c syscall.RawConn) error {
+func endDead(c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) { // without it a dead connection lasts longer, no more
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT,
 			int(deadAfter.Milliseconds()))
+		// Messages between members are few and small. Without the exponential back-off of their first retransmissions,
+		// a lossy link delays them by fractions of a second, and does not cost the quorum that a failover needs.
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS, 1)
 	})
 }

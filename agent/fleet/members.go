@@ -38,6 +38,7 @@ type Members struct {
 	Journals func(ctx context.Context, since time.Time, reports []health.Report) api.Events
 
 	explained explained
+	lossAt    sync.Map // by member ID, see NoteLoss
 }
 
 // All are the members as far as this one knows, itself included.
@@ -54,9 +55,13 @@ func (f *Members) Dial(ctx context.Context, id uint64, address, proto string) (n
 	}
 	cfg := identity.ClientTLS(f.Self().Cert, m.Key, proto,
 		func() error { return identity.Mismatch(m, address) })
-	ctx, cancel := context.WithTimeout(ctx, dialBudget)
+	budget := dialBudget
+	if f.hasLossy() {
+		budget = lossyDialBudget
+	}
+	ctx, cancel := context.WithTimeout(ctx, budget)
 	defer cancel()
-	plain, err := Dialer(dialBudget).DialContext(ctx, "tcp", address)
+	plain, err := Dialer(budget).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"os"
@@ -33,7 +32,7 @@ func (f *Members) Reports(ctx context.Context) []health.Report { return f.Report
 func (f *Members) ReportsOf(ctx context.Context, members []cluster.Member) []health.Report {
 	out := make([]health.Report, len(members))
 	self := f.Self()
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(f.Timeout, StatusBudget))
+	ctx, cancel := context.WithTimeout(ctx, f.budget())
 	defer cancel()
 	var wg sync.WaitGroup
 	for i, m := range members {

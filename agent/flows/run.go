@@ -216,6 +216,8 @@ func (s *Sharing) share(ctx context.Context) {
 				out.say(supervisor.Flows{Count: &a})
 			case flows.Probe:
 				out.say(supervisor.Flows{Probe: &a})
+			case flows.Settled:
+				out.say(supervisor.Flows{Settled: &a})
 			case flows.Flushed:
 				s.flushDone(a.ID)
 			case flows.Caught:
@@ -226,10 +228,7 @@ func (s *Sharing) share(ctx context.Context) {
 				s.cfg.Complete(a.ID, false)
 			}
 		}
-		if out.took != heard {
-			out.took = heard
-			out.say(supervisor.Flows{Took: heard})
-		}
+		pause = min(pause, out.acknowledge(heard, events))
 		if !out.flush() {
 			pause = min(pause, sendPause)
 		}
@@ -295,7 +294,33 @@ func (s *Sharing) step(events []flows.Event) (todo []flows.Action, pause time.Du
 type outbox struct {
 	send func(supervisor.Flows) error
 	list []supervisor.Flows
-	took uint64
+
+	took    uint64
+	tookAt  time.Duration
+	unacked int // bytes
+}
+
+// An acknowledgement wakes the checker worker. It follows after ackEvery, or ackBytes, which are a quarter of what
+// that worker sends ahead.
+const ackEvery, ackBytes = 500 * time.Millisecond, 64 << 10
+
+// acknowledge says up to which Seq the events go, or returns when it will.
+func (o *outbox) acknowledge(heard uint64, events []flows.Event) (pause time.Duration) {
+	if heard == o.took {
+		return time.Hour
+	}
+	for _, ev := range events {
+		if h, is := ev.(flows.Heard); is {
+			o.unacked += len(h.Entries)
+		}
+	}
+	now := clock.Instant()
+	if wait := o.tookAt + ackEvery - now; wait > 0 && o.unacked < ackBytes {
+		return wait
+	}
+	o.took, o.tookAt, o.unacked = heard, now, 0
+	o.say(supervisor.Flows{Took: heard})
+	return time.Hour
 }
 
 func (o *outbox) say(f supervisor.Flows) { o.list = append(o.list, f) }

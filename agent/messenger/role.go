@@ -1,6 +1,7 @@
 package messenger
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -30,6 +31,10 @@ func (m *Messenger) role(ctx context.Context) role {
 	if now.Etcd != nil && m.wanted.Load() { // there are no heartbeats between the members
 		away = m.unreached(ctx)
 	}
+	if m.standsInForLossy(now) {
+		m.led, m.whole = began, began
+		return role{sends: true}
+	}
 	// With etcd, a lost leader keeps its title for a while. With Raft, quorum proves that it is heard.
 	if now.HasQuorum && now.Leader != 0 && (now.Etcd == nil || !slices.Contains(away, now.Leader)) {
 		if m.led = began; len(away) == 0 {
@@ -48,6 +53,18 @@ func (m *Messenger) role(ctx context.Context) role {
 		return o.ID < self && !slices.Contains(away, o.ID)
 	})
 	return role{first, time.Since(m.whole)}
+}
+
+// standsInForLossy reports whether this director sends because another one loses packets. Leadership then changes too
+// often for any leader to get a message out, so the first member with a sound link sends, unless such a member leads.
+func (m *Messenger) standsInForLossy(now cluster.Status) bool {
+	f, all := m.cfg.Fleet, now.Members
+	sound := slices.DeleteFunc(slices.Clone(all), func(o cluster.Member) bool { return f.IsLossy(o.ID) })
+	hasSoundLeader := now.HasQuorum && now.Leader != 0 && !f.IsLossy(now.Leader)
+	if len(sound) == 0 || len(sound) == len(all) || hasSoundLeader {
+		return false
+	}
+	return slices.MinFunc(sound, func(a, b cluster.Member) int { return cmp.Compare(a.ID, b.ID) }).ID == f.Self().ID
 }
 
 // unreached returns the other members that do not answer a trivial request.

@@ -31,17 +31,23 @@ func decodeOverrides[T any](w write, key string, value []byte, limit int) (list,
 	return list, was, nil
 }
 
+// baseline removes the fields that earlier releases drop, because all members must come to the same verdict.
+func baseline(o node.VIPOrder) node.VIPOrder {
+	o.WhileFailing, o.Replaces, o.Finding = 0, "", ""
+	return o
+}
+
 // vipOrders judges what a member writes about virtual addresses.
 func (w write) vipOrders(value []byte) error {
 	list, was, err := decodeOverrides[node.VIPOrder](w, cluster.KeyVIPOrders, value, MaxVIPOrders)
 	if err != nil {
 		return err
 	}
-	for k := range was { // earlier releases drop this field, and all members must come to the same verdict
-		was[k].WhileFailing = 0
+	for k := range was {
+		was[k] = baseline(was[k])
 	}
 	for _, o := range list {
-		o.WhileFailing = 0
+		o = baseline(o)
 		if err := errors.Join(o.Check(), identity.CheckName(o.Node)); err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"quorate/agent/alert"
+	"quorate/agent/internal/mss"
 	"quorate/config"
 	"quorate/internal/userfile"
 	"quorate/node/host/notify"
@@ -128,16 +129,16 @@ func client(req *http.Request, p *notify.Policy) (*http.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer := &net.Dialer{Timeout: patience}
-	if !named && proxy == nil {
-		dialer.Control = func(_, address string, _ syscall.RawConn) error {
-			a, err := netip.ParseAddrPort(address)
-			if err != nil {
-				return err
-			}
-			return p.Reaches(a.Addr())
+	dialer := &net.Dialer{Timeout: patience, Control: func(_, address string, c syscall.RawConn) error {
+		if err := mss.Limit(c); err != nil || named || proxy != nil {
+			return err
 		}
-	}
+		a, err := netip.ParseAddrPort(address)
+		if err != nil {
+			return err
+		}
+		return p.Reaches(a.Addr())
+	}}
 	return &http.Client{
 		Transport: &http.Transport{Proxy: http.ProxyURL(proxy), DialContext: dialer.DialContext,
 			DisableKeepAlives: true},

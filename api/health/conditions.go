@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorate/api"
+	"quorate/internal/fitness"
 	"quorate/internal/problem"
 	"quorate/node"
 )
@@ -20,7 +21,7 @@ var elsewhere = []node.EventKind{node.EventVRRPClaimed, node.EventVRRPConflict, 
 	node.EventPortRemoved, node.EventPortRekeyed, node.EventPortImpostor, node.EventPortUnknown,
 	node.EventPortStranger,
 	node.EventPortFlood, node.EventCheckRestless, node.EventCheckFlapping, node.EventClusterGivenUp,
-	node.EventClusterUpgrading, node.EventPathProbe}
+	node.EventClusterUpgrading, node.EventPathProbe, node.EventVRRPHealing}
 
 // consequences are conditions that may follow from others.
 var consequences = []node.EventKind{node.EventVRRPClaimed, node.EventVRRPConflict}
@@ -115,9 +116,12 @@ func (s *Status) findings(reports []Report) (all []finding) {
 		if r.Status == nil {
 			continue
 		}
+		badLink := r.hasBadLink()
 		for _, c := range r.Status.Conditions {
 			name := cmp.Or(names[c.Peer], names[c.MAC])
 			switch {
+			case badLink && (c.Kind == node.EventPathProbe || c.Kind == node.EventLinkLoss): // its own link explains them
+				continue
 			case c.Kind == node.EventServiceAddress: // see mergeHomeless
 				continue
 			case c.Kind == node.EventVRRPNoLease && c.Case != node.CaseUnfenced && s.unleased != nil: // see judgeOwner
@@ -130,6 +134,9 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			case outdated(c, r, names, reports), r.Status.SessionDown(c):
 				continue
 			}
+			if c.Kind == node.EventPathProbe && clientsConnect(reports, c.Subject) {
+				c.Critical = false
+			}
 			f := finding{Condition: c, known: r.Member.Name == s.From, peer: name}
 			if name != "" && slices.Contains(elsewhere, c.Kind) {
 				f.Text = named(c, name)
@@ -138,9 +145,12 @@ func (s *Status) findings(reports []Report) (all []finding) {
 					f.remedies = []Remedy{{On: name, Command: []string{"ip", "addr", "flush", "to", c.Addr.String()}}}
 				}
 			}
-			if c.Kind == node.EventClusterLocal && r.Status.Store.HasQuorum {
+			if c.Kind == node.EventClusterLocal && c.Case == "" && r.Status.Store.HasQuorum {
 				f.remedies = []Remedy{{On: r.Member.Name, Command: []string{"clusterctl", "local", "adopt"}},
 					{On: r.Member.Name, Command: []string{"clusterctl", "local", "discard"}}}
+			}
+			if c.Kind == node.EventConfigEdited && c.Case == "" {
+				f.remedies = []Remedy{{On: r.Member.Name, Command: []string{"clusterctl", "reload", c.Subject}}}
 			}
 			if c.Kind == node.EventIPVSMissing && r.owns() {
 				f.Critical = true // clients are sent here
@@ -179,6 +189,12 @@ func (f finding) words() (subject, text, todo string) {
 	}
 	if f.Kind == node.EventPathProbe {
 		text = fmt.Sprintf("%s: %s (tested from %s)", f.Subject, f.Text, on)
+	}
+	if f.Kind == node.EventVRRPHealing || f.Case == fitness.ClientsConnect { // it does not matter who says so
+		if text = f.Subject + ": " + f.Text; f.Kind == node.EventVRRPHealing {
+			text += " (since " + f.Since.UTC().Format("15:04 UTC") + ")"
+		}
+		return subject, text, todo
 	}
 	if f.Kind == node.EventVRRPUnheard {
 		text += " (since " + f.Since.UTC().Format("15:04:05 UTC") + ")"

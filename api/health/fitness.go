@@ -35,6 +35,8 @@ func unfitCode(a fitness.Answer) Code {
 		return Code(node.EventIPVSMissing)
 	case a.Reason == fitness.NoService:
 		return problem.NoServers
+	case a.Reason == fitness.NoListener:
+		return Code(node.EventPathProbe)
 	case a.Reason == fitness.LacksServer:
 		return problem.ServersDown
 	case a.Reason == fitness.CheckFails:

@@ -48,7 +48,9 @@ func (s *Status) mergeOrders(reports []Report) {
 		for k := range s.VIPs {
 			if l := &s.VIPs[k]; !o.Drains() && l.Owner == o.Node && s.orders(o, l.Instance) {
 				l.Moved = &o
-				if !told {
+				if !told && o.Kind() == node.OverrideHealing {
+					s.noteHealing(o, l.Instance)
+				} else if !told {
 					s.note(Healthy, problem.ManualFailover, l.Instance, l.Instance+": "+o.String()+", since "+api.Day(o.Time)+until,
 						"to clear the override: clusterctl failover --undo "+shellescape.Quote(l.Instance)).
 						of(o.Node, problem.Failover).fix("", "clusterctl", "failover", "--undo", l.Instance)

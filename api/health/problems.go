@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"quorate/api"
 	"quorate/internal/problem"
 	"quorate/node"
 )
@@ -97,7 +98,9 @@ func (v Verdict) rank() int { return slices.Index([]Verdict{Healthy, Degraded, C
 // rankProblems puts the worst problems first, each followed by its consequences, and sets the verdict.
 func (s *Status) rankProblems() {
 	all := s.Problems
-	slices.SortStableFunc(all, func(a, b Problem) int { return cmp.Compare(b.Verdict.rank(), a.Verdict.rank()) })
+	slices.SortStableFunc(all, func(a, b Problem) int {
+		return cmp.Or(cmp.Compare(b.Verdict.rank(), a.Verdict.rank()), api.CompareBool(s.isOwnLoss(b), s.isOwnLoss(a)))
+	})
 	byCode := map[Code][]int{}
 	for k := range all {
 		p := &all[k]
@@ -110,7 +113,7 @@ func (s *Status) rankProblems() {
 	}
 	consequences := map[int][]Problem{}
 	for k, cause := range all {
-		for _, code := range problem.Lookup(cause.Code).Explains {
+		for _, code := range s.consequencesOf(cause) {
 			for _, at := range byCode[code] {
 				if p := &all[at]; all[k].ExplainedBy == "" && p.ExplainedBy == "" && consequences[at] == nil &&
 					s.explains(cause, *p) {
@@ -135,7 +138,7 @@ func (s *Status) rankProblems() {
 // never folded under a milder one.
 func (s *Status) explains(cause, p Problem) bool {
 	return cause.Verdict != Healthy && cause.Verdict.rank() >= p.Verdict.rank() &&
-		(cause.Subject == s.Cluster || cause.Subject == p.Subject || p.Concerns(cause.Subject) ||
+		(s.isOwnLoss(cause) || cause.Subject == s.Cluster || cause.Subject == p.Subject || p.Concerns(cause.Subject) ||
 			p.Cause.Director == cause.Subject || s.servedBy(p.Subject, cause.Subject) || s.decidedBy(cause.Subject, p))
 }
 

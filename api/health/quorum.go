@@ -52,7 +52,10 @@ func (s *Status) mergeQuorum(reports []Report) {
 		if len(strange) == 0 {
 			todo += fmt.Sprintf(". If %s %s permanently lost: clusterctl recover --help", names, are)
 		}
-		if s.shutOff(reports) {
+		if !slices.ContainsFunc(reports, func(r Report) bool { return r.Status == nil && len(ownedBy(r, reports)) == 0 }) {
+			todo = "the adverts of " + names + " arrive, so repair the network between the members, or open the cluster port: " +
+				"clusterctl doctor, here and there. If both are fine, see journalctl -u clusterd there"
+		} else if s.shutOff(reports) {
 			todo = fmt.Sprintf("the other hosts are up, so check the firewall and MTU on %s with "+
 				"clusterctl doctor. If both are fine, %s", s.From, todo)
 		}
@@ -139,7 +142,7 @@ func (v votes) tolerance(quorum bool) string {
 	case v.all == 1 && v.learners > 0:
 		return "1 voting member: if it fails, pushes are blocked until it returns"
 	case v.all == 1:
-		return "1 member: no other director can take over if it fails"
+		return "1 member: if it fails, only a router outside the cluster, such as keepalived, can take over"
 	case spare <= 0:
 		return members + ": if one fails, pushes are blocked until it returns; meanwhile, " + v.goesOn
 	case v.here < v.all:
@@ -179,7 +182,7 @@ func (s *Status) mergeTolerance(reports []Report) {
 		func(p Problem) bool { return p.Verdict != Healthy }) {
 		todo := "add a third director or a witness (a member that only votes): clusterctl member add"
 		if v.all < 2 {
-			todo = "add a second director: clusterctl member add"
+			todo = "add a second director: clusterctl member add (where keepalived runs, join with --convert)"
 		}
 		for _, r := range reports {
 			if r.Member.Learner { // it has no vote yet

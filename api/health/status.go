@@ -83,6 +83,7 @@ type NodeLine struct {
 	Services    []node.ServiceStatus  `json:"services,omitempty"`
 	Workers     []api.WorkerStatus    `json:"workers,omitempty"`
 	Heard       []node.HeardRouter    `json:"heard,omitempty"`
+	Probes      []fitness.Probe       `json:"probes,omitempty"`      // see NodeStatus
 	Sources     []netip.Addr          `json:"sources,omitempty"`     // from which it sends adverts
 	Repairs     map[string]int        `json:"repairs,omitempty"`     // see NodeStatus
 	Missing     []string              `json:"missing,omitempty"`     // see NodeStatus
@@ -187,6 +188,7 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 	s.checkPrimaries(reports)
 	s.mergeVIPs(reports)
 	s.markUnfit(reports)
+	s.mergeFailingOwners(reports)
 	s.mergeNeighbors(reports)
 	s.mergeRoutes(reports)
 	s.mergeOrders(reports)

@@ -113,6 +113,11 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 		}
 	case e.Event == node.EventConfigApplied && e.First:
 		is(problem.Started)
+	case resumes(p.Entries, e):
+		is(problem.Started)
+		text = "keepalived was started"
+	case e.Event == node.EventConfigApplied && f.Case == node.CaseLocal:
+		is(problem.Push)
 	case e.Event == node.EventConfigApplied && f.Restores > 0:
 		c = problem.Cause{Reasons: []problem.Reason{problem.Rollback}, Generation: e.Generation}
 	case e.Event == node.EventConfigApplied:
@@ -189,6 +194,9 @@ func (p *past) override(e node.Entry) (problem.Cause, string) {
 	if f.Override == node.OverrideFailover {
 		began, ended, what = problem.Failover, problem.FailoverEnded, "manual failover to "+f.Name
 	}
+	if f.Override == node.OverrideHealing {
+		return p.healing(e)
+	}
 	if !f.Ended {
 		return problem.Because(f.Name, began), e.Node + ": " + Sentence(e)
 	}
@@ -199,6 +207,14 @@ func (p *past) override(e node.Entry) (problem.Cause, string) {
 		text = "the " + what + " was ended by " + by.Facts.By
 	}
 	return problem.Because(f.Name, ended), text
+}
+
+// healing explains an automatic failover, whose entry has the evidence, or its end.
+func (p *past) healing(e node.Entry) (problem.Cause, string) {
+	if e.Facts.Ended {
+		return problem.Because(e.Facts.Name, problem.FailoverEnded), "the automatic failover to " + e.Facts.Name + " ended"
+	}
+	return problem.Because(e.Facts.Name, problem.FailedClients), Sentence(e)
 }
 
 // stop explains why an instance stopped. A worker also stops when the supervisor is killed, which only the next

@@ -92,10 +92,22 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 		return pushed(es, t, old, since)
 	case GaveWay(t) && t.Node == found.Node && (first || p.Silent[p.sender(t)] != "" && t.Time.Sub(found.Time) > 2*noticeSpan):
 		return nil // it had that all along: what the better owner did is in a journal that is not there
+	case resumes(es, *found):
+		return found
 	case first:
 		return configured(es, *found)
 	}
 	return beginning(es, *found)
+}
+
+// resumes reports whether a transition ends the FAULT of a stopped keepalived.
+func resumes(es []node.Entry, e node.Entry) bool {
+	for _, o := range slices.Backward(es) {
+		if o.Node == e.Node && o.Instance == e.Instance && isState(o) && o.Time.Before(e.Time) {
+			return e.Reason == "fault-cleared" && o.Reason == "service-stopped"
+		}
+	}
+	return false
 }
 
 // outranked says whether an owner stepped down for a better one.
@@ -136,7 +148,8 @@ func firstApplied(es []node.Entry, k int) int {
 		if e := es[at]; e.Node != es[k].Node || e.Event != node.EventConfigApplied {
 			continue
 		}
-		if es[at].Generation != es[k].Generation {
+		local := es[at].Facts.Case == node.CaseLocal || es[k].Facts.Case == node.CaseLocal // it has no number of its own
+		if es[at].Generation != es[k].Generation || local {
 			break
 		}
 		k = at

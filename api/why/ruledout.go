@@ -24,8 +24,10 @@ var suspects = []struct {
 }{
 	{"a push", func(e node.Entry) bool { return e.Event == node.EventConfigApplied && !e.First }},
 	{"a link failure", func(e node.Entry) bool {
-		return !e.First && (e.Event == node.EventLinkDown || e.Event == node.EventLinkDelayed ||
-			e.Reason == "interface-down")
+		down := e.Event == node.EventLinkDown || e.Event == node.EventLinkDelayed || e.Reason == "interface-down"
+		// The evidence of an automatic failover can be older than a minute, or not say where packets are lost.
+		gray := e.Event == node.EventPathFinding || e.Event == node.EventLinkLoss || e.Facts.Override == node.OverrideHealing
+		return down && !e.First || gray
 	}},
 	{stall, func(e node.Entry) bool {
 		return e.Reason == "stall" || e.Event == node.EventWorkerDied || e.Event == node.EventVRRPLapse ||

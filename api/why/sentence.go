@@ -43,6 +43,8 @@ func Sentence(e node.Entry) string {
 	case node.EventConfigApplied:
 		if e.First {
 			return "clusterd started"
+		} else if e.Facts.Case == node.CaseLocal {
+			return "a local configuration was applied"
 		} else if n := e.Facts.Restores; n > 0 {
 			return fmt.Sprintf("%s rolled back to generation %d", generation(e), n)
 		}
@@ -66,6 +68,8 @@ func Sentence(e node.Entry) string {
 		return "clusterd was stopped or killed, or the instance was removed from the configuration"
 	}
 	switch {
+	case isState(e) && e.Reason == "order" && e.Facts.Override == node.OverrideHealing:
+		return strings.TrimPrefix(e.Detail, e.Facts.Peer.String()+" took over: ")
 	case isState(e) && e.Reason == "order":
 		return "administrative override: " + strings.TrimPrefix(e.Detail, e.Facts.Peer.String()+" took over: ")
 	case isState(e) && e.Reason == "cut-off":

@@ -1,18 +1,19 @@
 package why
 
 import (
+	"slices"
 	"time"
 
 	"quorate/api"
 	"quorate/node"
 )
 
-// lastLoss is the last time that a service lost its quorum or, if none did, a real server; nil:
-// never.
+// lastLoss is the last time that a service lost its quorum or failed its probes or, if neither happened, lost a real
+// server; nil: never.
 func lastLoss(es []node.Entry, name string) *node.Entry {
-	for _, event := range []node.EventKind{node.EventQuorumLost, node.EventCheckDown} {
+	for _, events := range [][]node.EventKind{{node.EventQuorumLost, node.EventPathProbe}, {node.EventCheckDown}} {
 		for k := len(es) - 1; k >= 0; k-- {
-			if es[k].Event == event && es[k].About(name) {
+			if slices.Contains(events, es[k].Event) && es[k].To != "over" && es[k].About(name) {
 				return &es[k]
 			}
 		}
@@ -36,6 +37,8 @@ func whyService(es []node.Entry, t *node.Entry, before time.Duration) *Story {
 			if t.Time.Sub(e.Time) <= before {
 				s.Before = append(s.Before, e)
 			}
+		case s.Ended == nil && e.Node == t.Node && e.Event == t.Event && e.To == "over":
+			s.Ended = &es[k]
 		case s.Ended == nil && e.Node == t.Node &&
 			(t.Event == node.EventQuorumLost && e.Event == node.EventQuorumGained ||
 				t.Event == node.EventCheckDown && e.Event == node.EventCheckUp && e.Facts.Name == t.Facts.Name):

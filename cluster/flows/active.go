@@ -107,21 +107,14 @@ func (r *Relay) forgetProgress() {
 		return
 	}
 	r.active.progress = Progress{}
-	for _, i := range r.rest.items {
-		i.past.forget()
-	}
-	if r.asked != nil {
-		for _, i := range r.asked.index() {
-			i.past.forget()
-		}
+	forget := func(i *item) { i.past.forget() }
+	if r.rest.items.each(forget); r.asked != nil {
+		r.asked.index().each(forget)
 	}
 }
 
-// pending returns this director's unanswered and queued reports for a key. Either may be nil.
-func (r *Relay) pending(key []byte) (sent, queued *item) {
-	sent = r.asked.index()[string(key)]
-	return sent, r.rest.items[string(key)]
-}
+// pending returns this director's proposed and queued reports about a connection.
+func (r *Relay) pending(k keyed) (sent, queued *item) { return r.asked.find(k), r.rest.items.find(k) }
 
 // reportActive queues a report about an active-active VIP.
 func (r *Relay) reportActive(e connsync.Entry, h Heard) {
@@ -133,7 +126,8 @@ func (r *Relay) reportActive(e connsync.Entry, h Heard) {
 		u.seen = h.Seen
 	}
 	row, s := r.t.lookUp(e)
-	sent, queued := r.pending(key)
+	k := r.t.keyed(e)
+	sent, queued := r.pending(k)
 	alone := sent == nil && queued == nil
 	if r.echoes(key, e, row, read) || alone && r.redundant(e, row, s) {
 		return
@@ -152,7 +146,7 @@ func (r *Relay) reportActive(e connsync.Entry, h Heard) {
 	if queued != nil || r.room(r.rest, c) {
 		p := &past{seen: seen}
 		p.follow(queued)
-		r.rest.put(key, e, c, read).past = p
+		r.rest.put(k, queued, c, read).past = p
 	}
 }
 
@@ -290,8 +284,7 @@ func (r *Relay) giveWalked(i *Inject, e connsync.Entry, w *walk) {
 
 // giveRow injects e, which is row with its timeout, unless the kernel has reported something newer.
 func (r *Relay) giveRow(i *Inject, e, row connsync.Entry, s stamp, rerouted bool) bool {
-	var space keySpace
-	sent, queued := r.pending(appendKey(space[:0], e))
+	sent, queued := r.pending(r.t.keyed(e))
 	return r.outranks(sent, row, s) || r.outranks(queued, row, s) || r.giveActive(i, e, rerouted)
 }
 

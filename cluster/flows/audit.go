@@ -27,6 +27,8 @@ type audit struct {
 	settled bool   // the kernel had the whole table then
 	hurry   bool   // a Flush waits for the end of this round
 
+	trafficAt time.Duration // when the kernel last reported a connection
+
 	page    map[connsync.Pool]*census // nil unless the table is being counted
 	counted Counted
 	place   Place
@@ -380,7 +382,8 @@ func (r *Relay) judgeSurplus(c *census, p *poolAudit, slack int, cheap bool) {
 		since, known = p.last, true
 	}
 	// Without traffic, a surplus is hardly on its way. For a Flush, a cheap scan settles any doubt.
-	quiet := cheap && (slack == 0 && c.Opened == p.last || r.audit.hurry)
+	idle := slack == 0 && c.Opened == p.last && r.now-r.audit.trafficAt > reportTakes // Opened lags by two seconds
+	quiet := cheap && (idle || r.audit.hurry)
 	if quiet {
 		since, slack = c.Opened, 0
 	}

@@ -243,3 +243,19 @@ func TestPaused(t *testing.T) {
 		t.Error("it is still paused")
 	}
 }
+
+// When traffic begins, the kernel has connections whose reports are on their way, and has not yet counted them as opened.
+func TestFirstTrafficCausesNoScan(t *testing.T) {
+	w, d1, _ := auditedPair(t)
+	scans := d1.scans
+	w.run(d1.relay.audit.next - w.now - 200*time.Millisecond)
+	d1.says(unmarked(many(2000, 10, 1))...)
+	late := unmarked(many(2010, 10, 1))
+	d1.holds(late)
+	w.run(300 * time.Millisecond)
+	d1.says(late...)
+	d1.opened += 20
+	if w.run(time.Minute); d1.scans != scans {
+		t.Errorf("%d scans", d1.scans-scans)
+	}
+}

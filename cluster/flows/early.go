@@ -69,7 +69,7 @@ func (r *Relay) adoptEarly() {
 		return true
 	})
 	for _, h := range adopted {
-		r.report(h.entry, r.now-h.made, false)
+		r.report(h.entry, new(r.newSource(r.now-h.made, false)))
 	}
 }
 

@@ -32,6 +32,8 @@ type Host struct {
 	Fresh, Kept  bool
 	// Active lists the active-active VIPs, whose connections every director reports.
 	Active []netip.Addr `json:",omitempty"`
+	// Settled is for the first Host after a restart of either worker. All later reports follow again.
+	Settled *Settled `json:",omitempty"`
 }
 
 // Programmed says that the kernel has the services and real servers of the configuration, anew for
@@ -48,6 +50,8 @@ type Heard struct {
 	Age time.Duration `json:",omitempty"`
 	// Seen is the checker worker's Progress.Seen for the entries, or zero.
 	Seen int64 `json:",omitempty"`
+	// Position is behind these entries in the stream of the kernel's reports, or zero. See Settled.
+	Position uint64 `json:",omitempty"`
 	// Scanned marks entries from a Scan. They have their remaining time as timeout.
 	Scanned bool `json:",omitempty"`
 	// ScanEnd is the ID of a Scan that has ended, with ScanFailed if it could not read everything.

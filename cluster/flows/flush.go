@@ -53,15 +53,11 @@ func (r *Relay) marked(probe uint64) {
 	}
 	r.flush.draining, r.flush.probeAt = id, 0
 	for _, a := range r.addresses() {
-		for _, i := range a.items {
-			a.await(i)
-		}
+		a.items.each(a.await)
 	}
 	if r.asked != nil {
 		r.asked.due = true
-		for _, i := range r.asked.index() {
-			i.due = true
-		}
+		r.asked.index().each(func(i *item) { i.due = true })
 	}
 }
 

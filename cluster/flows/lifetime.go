@@ -30,13 +30,13 @@ func refreshed(e connsync.Entry) int64 { return needed(e) + int64(e.Timeout())/4
 // timeout returns the timeout with which a queued report goes into the log.
 func (i *item) timeout(now time.Duration) uint32 {
 	e := i.entry
-	seconds := int64(e.Timeout())
+	seconds, over := int64(e.Timeout()), e.Over()
 	switch {
 	case seconds == 0: // the kernel's default for the state
 		return 0
-	case e.Over() && i.past == nil: // the rules for active-active VIPs need the whole timeout
+	case over && i.past == nil: // the rules for active-active VIPs need the whole timeout
 		return min(e.Timeout(), overFor)
-	case e.Over() || e.Opens():
+	case over || e.Opens():
 	case i.class == refresh && !e.Closes():
 		seconds = refreshed(e)
 	default:

@@ -221,10 +221,14 @@ func (p *part) addUpdate(u update) {
 
 func (p *part) check() error {
 	m := connsync.Entries(p.entries, p.count)
-	for e := m.Next(); e != nil; e = m.Next() {
+	var last connsync.Entry
+	for e := m.Next(); e != nil; last, e = e, m.Next() {
 		if len(e) > maxConn {
 			return fmt.Errorf("invalid connection sync message: the entry for %v is too large (%d bytes)",
 				e.Virtual(), len(e))
+		}
+		if last != nil && sameVirtual(last, e) {
+			continue
 		}
 		if p.vip.IsValid() && virtual(e) != p.vip {
 			return fmt.Errorf("invalid connection sync message: a connection to %v does not belong to VIP %v",

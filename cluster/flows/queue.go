@@ -9,7 +9,7 @@ import (
 
 // queue has what is to be said about the connections of one address: of each only the latest.
 type queue struct {
-	items map[string]*item // by key
+	items itemIndex
 	order [classes][]*item // the oldest first; those that are gone are skipped
 	size  [classes]int
 	all   *tally
@@ -21,18 +21,15 @@ type tally struct {
 	size    [classes]int
 	sayable int // in those that are mine
 	due     int // see item
+	spare   spare
 }
 
-func (t *tally) total() (n int) {
-	for _, size := range t.size {
-		n += size
-	}
-	return n
-}
+func (t *tally) total() int { return t.size[closing] + t.size[fresh] + t.size[refresh] + t.size[brief] }
 
 // item is a connection on its way into the log.
 type item struct {
-	key    string
+	hash   uint64 // see keyed
+	chain  *item  // see itemIndex
 	entry  connsync.Entry
 	past   *past         // nil unless the VIP is active-active
 	at     time.Duration // when the kernel made the report
@@ -94,7 +91,7 @@ const (
 	classes
 )
 
-func (q *queue) len() int { return len(q.items) }
+func (q *queue) len() int { return q.items.n }
 
 func (q *queue) count(c class, by int) {
 	q.size[c] += by
@@ -115,22 +112,22 @@ func (q *queue) setMine(mine bool) {
 	}
 }
 
-// put takes what was heard last. Something more important that has not been said yet stays so.
-func (q *queue) put(key []byte, e connsync.Entry, c class, at time.Duration) *item {
+// put takes what was heard last. old is the queued item with its key, or nil. Something more important that has
+// not been said yet stays so.
+func (q *queue) put(k keyed, old *item, c class, at time.Duration) *item {
 	tried, due := false, false
-	if old := q.items[string(key)]; old != nil {
+	if old != nil {
 		tried, due, old.peeked = old.tried, old.due, false
-		if old.entry, old.at = append(old.entry[:0], e...), at; old.class <= c {
+		if old.entry, old.at = append(old.entry[:0], k.Entry...), at; old.class <= c {
 			return old
 		}
 		q.drop(old)
 	}
-	if q.items == nil {
-		q.items = map[string]*item{}
-	}
-	i := &item{key: string(key), at: at, class: c, tried: tried}
-	i.entry = append(i.space[:0], e...)
-	q.items[i.key] = i
+	i := q.all.spare.take()
+	i.hash, i.past, i.at, i.class = k.hash, nil, at, c
+	i.due, i.tried, i.peeked, i.gone = false, tried, false, false
+	i.entry = append(i.space[:0], k.Entry...)
+	q.items.add(i)
 	if len(q.order[c]) > 2*q.size[c]+64 { // most have come and gone
 		q.order[c] = slices.DeleteFunc(q.order[c], func(i *item) bool { return i.gone })
 	}
@@ -153,7 +150,7 @@ func (q *queue) await(i *item) {
 // drop takes one out.
 func (q *queue) drop(i *item) {
 	i.gone = true
-	delete(q.items, i.key)
+	q.items.remove(i)
 	q.count(i.class, -1)
 	if i.due {
 		q.all.due--
@@ -163,11 +160,12 @@ func (q *queue) drop(i *item) {
 // again puts back what could not be said, unless there is something newer.
 func (q *queue) again(list []*item) {
 	for _, i := range list {
-		queued := q.items[i.key]
+		k := keyed{i.entry, i.hash}
+		queued := q.items.find(k)
 		if queued != nil {
 			queued.past.follow(i)
 		} else {
-			queued = q.put([]byte(i.key), i.entry, i.class, i.at)
+			queued = q.put(k, nil, i.class, i.at)
 			queued.past = i.past
 		}
 		if queued.tried = true; i.due {
@@ -191,23 +189,36 @@ func (q *queue) pop(c class) *item {
 	return nil
 }
 
-// next returns what matters most, nil: there is nothing.
-func (q *queue) next() *item {
+// take moves items to a list, those that matter most first, for as long as wanted returns true for the last one.
+func (q *queue) take(list []*item, wanted func(*item) (more bool)) []*item {
 	for c := range classes {
-		if i := q.pop(c); i != nil {
-			return i
+		order := q.order[c]
+		for k, i := range order {
+			if i.gone {
+				continue
+			}
+			q.drop(i)
+			if list = append(list, i); !wanted(i) {
+				clear(order[:k+1])
+				q.order[c] = order[k+1:]
+				return list
+			}
 		}
+		if clear(order); cap(order) > backlogConns {
+			order = nil
+		}
+		q.order[c] = order[:0]
 	}
-	return nil
+	return list
 }
 
 // filter drops what keep does not want, and returns how many that were.
 func (q *queue) filter(keep func(*item) bool) (dropped uint64) {
-	for _, i := range q.items {
+	q.items.each(func(i *item) {
 		if !keep(i) {
 			q.drop(i)
 			dropped++
 		}
-	}
+	})
 	return dropped
 }

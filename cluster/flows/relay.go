@@ -64,6 +64,7 @@ type Relay struct {
 	scan       scan
 	flush      flush
 	audit      audit
+	settling   settling
 	overloaded bool // reports were lost since the last complete scan
 
 	joined   bool
@@ -74,6 +75,7 @@ type Relay struct {
 	pauseTo  time.Duration // after a failure
 	turn     int           // whose connections are first in the next batch
 
+	scratch  []byte // for the parts of a batch, until it is encoded
 	sink     sink
 	deadline time.Duration // 0: none
 	actions  []Action
@@ -101,36 +103,49 @@ type address struct {
 	peeked    bool          // a scan has looked for closes before there was a table
 	peeking   bool          // the running one does
 	reading   bool          // the running scan looks for those
+	resumes   *Batch        // see checkResumed
 	seq       uint64
 }
 
 // asked is what was proposed and not answered yet.
 type asked struct {
-	id    uint64
-	parts []saying
-	keys  map[string]*item // see index
-	due   bool             // one of its connections is
+	id     uint64
+	parts  []saying
+	keys   *itemIndex // see index
+	drains uint64     // the position up to which it has all queued reports, or 0
+	due    bool       // one of its connections is
 }
 
-// index returns the connections by key, or nil if nothing is asked. The answer usually comes before the next
-// reports, so it is built on demand.
-func (a *asked) index() map[string]*item {
+// find returns the proposed item with a key, or nil.
+func (a *asked) find(k keyed) *item {
 	if a == nil {
 		return nil
 	}
+	return a.index().find(k)
+}
+
+// index is built on demand, because the answer usually comes before the next reports.
+func (a *asked) index() *itemIndex {
 	if a.keys == nil {
-		conns := 0
-		for _, p := range a.parts {
-			conns += len(p.items)
-		}
-		a.keys = make(map[string]*item, conns)
+		a.keys = &itemIndex{}
 		for _, p := range a.parts {
 			for _, i := range p.items {
-				a.keys[i.key] = i
+				a.keys.add(i)
 			}
 		}
 	}
 	return a.keys
+}
+
+// rehash gives all items the hashes of the current table.
+func (r *Relay) rehash() {
+	for _, a := range r.addresses() {
+		a.items.rebuild(len(a.items.buckets), r.t)
+	}
+	if r.asked != nil {
+		keys := r.asked.index()
+		keys.rebuild(len(keys.buckets), r.t)
+	}
 }
 
 // saying is what a batch says of an address.
@@ -196,6 +211,7 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 	}
 	r.t, r.origin = t, t.origin
 	if replaced {
+		r.rehash()
 		r.forgetProgress()
 	}
 	r.active.observe(now, &r.sink)
@@ -217,6 +233,7 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 			}
 			r.adoptEarly()
 		}
+		r.checkResumed()
 	case Parted:
 		r.joined, r.sink.behind = false, true
 	case Host:

@@ -13,19 +13,23 @@ func (r *Relay) heard(h Heard) {
 	if h.Marker != 0 || h.Count > 0 && !h.Scanned {
 		r.kernelReported()
 	}
-	m := connsync.Entries(h.Entries, h.Count)
+	if h.Count > 0 && !h.Scanned {
+		r.audit.trafficAt = r.now
+	}
+	m, from := connsync.Entries(h.Entries, h.Count), r.newSource(h.Age, h.Scanned)
 	for e := m.Next(); e != nil; e = m.Next() {
 		switch e, ok := e.Clean(); {
 		case !ok || h.Scanned && !r.discovers(e):
 		case r.active.has(e):
 			r.reportActive(e, h)
 		default:
-			r.report(e, h.Age, h.Scanned)
+			r.report(e, &from)
 		}
 	}
 	if m.Err() != nil {
 		r.drops.Garbled++
 	}
+	r.settling.heard = max(r.settling.heard, h.Position)
 	r.endScan(h)
 	r.marked(h.Marker)
 }
@@ -35,9 +39,25 @@ func (r *Relay) addressOf(e connsync.Entry) *address {
 	return cmp.Or(r.find(virtual(e)), r.rest)
 }
 
+// source is what a run of reports has in common.
+type source struct {
+	age              time.Duration
+	scanned, listens bool
+	last             connsync.Entry // the last report, which is mostly for the same address as the next
+	address          *address
+}
+
+func (r *Relay) newSource(age time.Duration, scanned bool) source {
+	return source{age: age, scanned: scanned, listens: r.listening()}
+}
+
 // report queues one connection for the other directors, unless they do not need it.
-func (r *Relay) report(e connsync.Entry, age time.Duration, scanned bool) {
-	a, row := r.addressOf(e), r.t.row(e)
+func (r *Relay) report(e connsync.Entry, from *source) {
+	if from.last == nil || !sameVirtual(from.last, e) {
+		from.last, from.address = e, r.addressOf(e)
+	}
+	k := r.t.keyed(e)
+	a, row, age := from.address, r.t.rowOf(k), from.age
 	known, equal := row != nil, row != nil && alike(row, e)
 	covered := equal && (a.mine || !a.here) && r.covers(row, e) // another owner's own entry has no margin
 	if !a.here && r.now-a.since > LastWords {
@@ -46,35 +66,39 @@ func (r *Relay) report(e connsync.Entry, age time.Duration, scanned bool) {
 		}
 		return
 	}
-	var space keySpace
-	key := appendKey(space[:0], e)
-	peeked := scanned && a.peeking
-	if !peeked {
-		r.listen(key)
+	peeked := from.scanned && a.peeking
+	switch {
+	case peeked:
+	case from.listens:
+		r.listen(e)
+	default:
+		r.sink.own = nil
 	}
-	waits, asked := a.items[string(key)], r.asked.index()[string(key)] != nil
+	waits, asked := a.items.find(k), r.asked.find(k) != nil
 	// nobody else has heard of it
 	unheard := !known && !asked && r.sink.began && (waits == nil || !waits.tried)
-	c := fresh
+	c, closes := fresh, e.Closes()
 	switch {
 	case covered && waits == nil && !asked:
 		return
-	case e.Over() && unheard: // it came and went, and nobody else needs to know
+	case closes && unheard && e.Over(): // it came and went, and nobody else needs to know
 		if waits != nil {
 			a.drop(waits)
 		}
 		return
-	case e.Closes() && !unheard:
+	case closes && !unheard:
 		c = closing
 	case equal:
 		c = refresh
-	case unheard && (e.Closes() || e.Protocol() == protocolUDP):
+	case unheard && (closes || e.Protocol() == protocolUDP):
 		if c = brief; waits != nil { // as an open one, maybe
 			a.drop(waits)
+			a.put(k, nil, c, r.now-age).peeked = peeked
+			return
 		}
 	}
 	if waits != nil || r.room(a, c) {
-		a.put(key, e, c, r.now-age).peeked = peeked
+		a.put(k, waits, c, r.now-age).peeked = peeked
 	}
 }
 

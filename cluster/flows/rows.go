@@ -3,6 +3,7 @@ package flows
 import (
 	"bytes"
 	"encoding/binary"
+	"math/bits"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -51,27 +52,43 @@ const (
 
 func template(e []byte) byte { return e[6] & 0x10 } // connsync.Template
 
-// hash is that of the key.
+// hash is that of the key. It is private to this process. It reads the fields in place, whereas xxhash
+// would need a copy of the key.
 func (r *rows) hash(e connsync.Entry) uint64 {
-	var b [8 + 2 + 4 + 32]byte
-	binary.LittleEndian.PutUint64(b[:], r.seed)
-	b[8], b[9] = e[1], template(e)
-	copy(b[10:], e[offPorts:offPorts+4])
-	n := copy(b[14:], e[offKey:offKey+(r.size-offKey)/3*2])
-	return xxhash.Sum64(b[:14+n])
+	const odd1, odd2 = 0x9e3779b97f4a7c15, 0xd6e8feb86659fd93
+	secret := r.seed*odd2 ^ odd1
+	h := uint64(binary.LittleEndian.Uint32(e[offPorts:])) | uint64(e[1])<<32 | uint64(template(e))<<40
+	h = fold(h^secret, uint64At(e[offKey:])^r.seed^odd2)
+	if r.size == connsync.Size6 {
+		h = fold(h^secret, uint64At(e[offKey+8:])^r.seed^odd2)
+		h = fold(h^uint64At(e[offKey+16:])^secret, uint64At(e[offKey+24:])^r.seed^odd2)
+	}
+	return fold(h, odd1)
 }
 
-func (r *rows) same(a, b []byte) bool {
-	end := offKey + (r.size-offKey)/3*2
-	return a[1] == b[1] && template(a) == template(b) && bytes.Equal(a[offPorts:offPorts+4],
-		b[offPorts:offPorts+4]) && bytes.Equal(a[offKey:end], b[offKey:end])
+func uint64At(b []byte) uint64 { return binary.LittleEndian.Uint64(b) }
+
+func fold(a, b uint64) uint64 {
+	high, low := bits.Mul64(a, b)
+	return high ^ low
+}
+
+// sameBase compares the keys of two entries of one family, without their options.
+func sameBase(a, b []byte, size int) bool {
+	if a[1] != b[1] || template(a) != template(b) || [4]byte(a[offPorts:]) != [4]byte(b[offPorts:]) {
+		return false
+	}
+	if size == connsync.Size6 {
+		return [32]byte(a[offKey:]) == [32]byte(b[offKey:])
+	}
+	return [8]byte(a[offKey:]) == [8]byte(b[offKey:])
 }
 
 func (r *rows) len() int { return r.n }
 
 func (r *rows) at(place int) connsync.Entry {
-	from := place % chunkRows * r.size
-	return r.chunks[place/chunkRows].b[from : from+r.size : from+r.size]
+	from := int(uint(place)%chunkRows) * r.size
+	return r.chunks[uint(place)/chunkRows].b[from : from+r.size : from+r.size]
 }
 
 func (r *rows) change(place int) connsync.Entry {
@@ -108,25 +125,29 @@ func (r *rows) slot(e []byte, h uint64) (shard, at int, found bool) {
 	}
 	mask, want := len(list)-1, slotOf(0, h)
 	for at = want.home(mask); list[at] != 0; at = (at + 1) & mask {
-		if x := list[at]; x>>32 == want>>32 && r.same(r.at(x.place()), e) {
+		if x := list[at]; x>>32 == want>>32 && sameBase(r.at(x.place()), e, r.size) {
 			return shard, at, true
 		}
 	}
 	return shard, at, false
 }
 
+func occupy(list []slot, x slot) {
+	mask := len(list) - 1
+	at := x.home(mask)
+	for list[at] != 0 {
+		at = (at + 1) & mask
+	}
+	list[at] = x
+}
+
 func (r *rows) add(e connsync.Entry, h uint64) (place int) {
 	shard := int(h % shards)
 	if list := r.index[shard]; 3*(r.used[shard]+1) > 2*len(list) {
 		larger := make([]slot, max(16, 2*len(list)))
-		mask := len(larger) - 1
 		for _, x := range list {
 			if x != 0 {
-				at := x.home(mask)
-				for larger[at] != 0 {
-					at = (at + 1) & mask
-				}
-				larger[at] = x
+				occupy(larger, x)
 			}
 		}
 		r.index[shard] = larger
@@ -136,9 +157,8 @@ func (r *rows) add(e connsync.Entry, h uint64) (place int) {
 		r.chunks = append(r.chunks, chunk{b: make([]byte, chunkRows*r.size)})
 	}
 	r.n++
-	_, at, _ := r.slot(e, h)
 	copy(r.change(place), e[:r.size])
-	r.index[shard][at] = slotOf(place, h)
+	occupy(r.index[shard], slotOf(place, h))
 	r.used[shard]++
 	return place
 }
@@ -185,7 +205,11 @@ func (r *rows) freeze() (chunks [][]byte) {
 // digest is a number for a connection as all directors have it: it depends on everything but time.
 func digest(row connsync.Entry) uint64 {
 	var space [connsync.Size6]byte
-	b := append(space[:0], row...)
-	clear(b[offTime : offTime+4])
-	return xxhash.Sum64(b)
+	return digestInPlace(append(space[:0], row...))
+}
+
+// digestInPlace is digest, and overwrites the row's timeout.
+func digestInPlace(row connsync.Entry) uint64 {
+	row.SetTimeout(0)
+	return xxhash.Sum64(row)
 }

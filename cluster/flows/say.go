@@ -33,6 +33,7 @@ func (r *Relay) Ready() []Action {
 	r.answerQuestion() // a round may have ended
 	r.startScan()
 	r.advanceFlush()
+	r.advanceSettling()
 	r.active.observe(r.now, &r.sink)
 	r.setDeadline(more)
 	acts := r.actions
@@ -127,6 +128,7 @@ func (r *Relay) tell() {
 	b := &batch{from: r.self}
 	var parts []saying
 	conns, bytes := 0, 0
+	r.scratch = r.scratch[:0]
 	from := r.addresses()
 	for k := range from {
 		a := from[(r.turn+k)%len(from)]
@@ -135,15 +137,16 @@ func (r *Relay) tell() {
 		}
 		most := min(a.len(), backlogConns-conns)
 		s := saying{about: a, items: make([]*item, 0, most)}
-		p := part{vip: a.table.Addr, epoch: a.table.Epoch, entries: make([]byte, 0, most*connsync.Size4)}
-		for a.len() > 0 && conns < backlogConns && bytes < maxBatch {
-			i := a.next()
-			s.items = append(s.items, i)
+		r.scratch = slices.Grow(r.scratch, most*connsync.Size4)
+		p := part{vip: a.table.Addr, epoch: a.table.Epoch, entries: r.scratch[len(r.scratch):]}
+		s.items = a.take(s.items, func(i *item) bool {
 			before := len(p.entries)
 			p.add(i, r.now)
 			conns++
 			bytes += len(p.entries) - before
-		}
+			return conns < backlogConns && bytes < maxBatch
+		})
+		r.scratch = r.scratch[:min(len(r.scratch)+len(p.entries), cap(r.scratch))]
 		a.seq = max(a.seq, r.t.said(r.self, a.table.Addr)) + 1
 		p.seq = a.seq
 		b.parts, parts = append(b.parts, p), append(parts, s)
@@ -156,7 +159,9 @@ func (r *Relay) tell() {
 		}
 	}
 	r.sentAt = r.now
-	r.ask(b, parts)
+	if r.ask(b, parts); r.all.total() == 0 {
+		r.asked.drains = r.settling.heard
+	}
 }
 
 // answered takes the outcome of what was proposed. What did not get into the table is said again,
@@ -165,7 +170,7 @@ func (r *Relay) answered(ev Answered) {
 	if r.asked == nil || r.asked.id != ev.ID {
 		return
 	}
-	parts := r.asked.parts
+	parts, drains := r.asked.parts, r.asked.drains
 	r.asked = nil
 	if ev.Err == nil {
 		r.progressAt = r.now
@@ -176,6 +181,9 @@ func (r *Relay) answered(ev Answered) {
 		}
 	}
 	out, _ := ev.Result.(Outcome)
+	if ev.Err == nil && len(out.Stale) == 0 {
+		r.settling.stored = max(r.settling.stored, drains)
+	}
 	if out.Superseded > 0 {
 		r.superseded(parts, out.Superseded)
 	}
@@ -187,6 +195,7 @@ func (r *Relay) answered(ev Answered) {
 		default:
 			p.about.again(p.items)
 		}
+		r.all.spare.give(p.items...)
 	}
 }
 
@@ -239,6 +248,9 @@ func (r *Relay) setDeadline(more bool) {
 	}
 	if at, ok := r.nextCount(); ok {
 		soonest(at)
+	}
+	if r.settling.next != nil {
+		soonest(r.settling.nextAt)
 	}
 	if at := r.sink.verifyBy; at > r.now {
 		soonest(at)

@@ -45,11 +45,12 @@ func (r *Relay) Scanning() (state ScanState, scanning bool) {
 		pending(r.rest) || slices.ContainsFunc(r.moving, pending)
 }
 
-// workerStarted handles the start of either worker, which loses the reports of that moment. Connections
-// without an owner are in every kernel, so those are only read if the kernel has not been syncing.
+// workerStarted handles the start of either worker, which loses the reports of that moment unless h says otherwise.
+// Connections without an owner are in every kernel, so those are only read if the kernel has not been syncing.
 func (r *Relay) workerStarted(h Host) {
+	r.resume(h)
 	for _, a := range r.moving {
-		a.unread, a.reading, a.peeked, a.peeking = true, false, false, false
+		a.reading, a.peeking = false, false
 	}
 	ownerless := len(h.Active) > 0 || len(h.Moving) == 0
 	r.rest.unread, r.rest.reading = r.rest.unread || r.rest.reading || h.Fresh && !h.Kept && ownerless, false
@@ -128,12 +129,11 @@ func (r *Relay) startScan() {
 // flags nor the firewall mark, so only the server, the state and the time are compared.
 func (r *Relay) discovers(e connsync.Entry) bool {
 	r.scan.read++
-	var space keySpace
-	a, key, row := r.addressOf(e), appendKey(space[:0], e), r.t.row(e)
+	a, row := r.addressOf(e), r.t.row(e)
 	switch {
 	case a != r.rest && (!a.here || !a.reading && !a.peeking) || e.Opens() || r.sink.reroutes.has(e):
 		return false
-	case a.items[string(key)] != nil || r.asked.index()[string(key)] != nil:
+	case r.isPending(a, e):
 		return false
 	case a.peeking && (!e.Closes() || r.all.total() >= maxQueued/2):
 		return false

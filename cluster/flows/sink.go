@@ -1,6 +1,7 @@
 package flows
 
 import (
+	"bytes"
 	"cmp"
 	"net/netip"
 	"slices"
@@ -55,6 +56,7 @@ type walk struct {
 	only  map[netip.Addr]bool // whose; nil: all
 	first bool                // through a table of which the kernel has not got everything yet
 	had   *Table              // but all of this
+	given *Table              // the kernel was given exactly these rows, so an unchanged connection needs no injection
 	soon  bool                // it does not wait for walkRest
 	// reroutes are the real servers whose templates the kernel may have on other servers.
 	reroutes map[netip.Addr]bool
@@ -87,8 +89,12 @@ func (s *sink) begin(t *Table) {
 
 // restart begins anew with another table. had is the one before; nil: nobody has kept it.
 func (s *sink) restart(t, had *Table) {
-	if s.began {
-		s.anew(t, had)
+	if !s.began {
+		return
+	}
+	whole := had != nil && had != t && !s.walks() && s.whole() >= had.rev
+	if s.anew(t, had); whole { // as on the backup of a pair whose owner restarts
+		s.walk.given = had
 	}
 }
 
@@ -140,6 +146,9 @@ func (r *Relay) program(p Programmed) {
 func (s *sink) again(soon bool, vips ...netip.Addr) {
 	if !s.told || s.walk != nil && s.walk.place == (Place{}) && s.walk.only == nil {
 		s.told = true // and the walk that is to come has them
+		if s.walk != nil {
+			s.walk.given = nil
+		}
 		return
 	}
 	if s.next == nil {
@@ -317,6 +326,9 @@ func (r *Relay) walkOn(i *Inject, look *int) {
 				r.giveWalked(i, e, w)
 				return
 			}
+			if w.given != nil && !e.IsTemplate() && !r.Here(vip) && bytes.Equal(w.given.row(e), r.t.row(e)) {
+				return
+			}
 			rerouted := w.had != nil && sticks(e) && w.had.isElsewhere(e) || // a later walk would not know
 				e.IsTemplate() && w.reroutes[e.Server().Addr()] && r.find(vip) != nil && !r.Here(vip)
 			if a := r.find(vip); a == nil || !a.here && (a.released || rerouted) || w.first && r.missing(a, e) ||
@@ -435,7 +447,13 @@ func (r *Relay) knows(a *address, e connsync.Entry) bool {
 	if at, told := r.sink.own[string(key)]; told && at >= a.since {
 		return true
 	}
-	return a.items[string(key)] != nil || r.asked.index()[string(key)] != nil
+	return r.isPending(a, e)
+}
+
+// isPending reports whether a report about a connection is on its way into the log.
+func (r *Relay) isPending(a *address, e connsync.Entry) bool {
+	k := r.t.keyed(e)
+	return a.items.find(k) != nil || r.asked.find(k) != nil
 }
 
 // listening says that it matters what this kernel knows by itself: it lacks connections of the
@@ -446,13 +464,10 @@ func (r *Relay) listening() bool {
 		r.arrived != 0 && r.now < r.arrived+2*formerWords
 }
 
-// listen takes note of a connection that the kernel has told of.
-func (r *Relay) listen(key []byte) {
-	s := &r.sink
-	if !r.listening() {
-		s.own = nil
-		return
-	}
+// listen takes note of a connection that the kernel has told of, while the Relay is listening.
+func (r *Relay) listen(e connsync.Entry) {
+	var space keySpace
+	s, key := &r.sink, appendKey(space[:0], e)
 	if s.own == nil {
 		s.own = map[string]time.Duration{}
 	}

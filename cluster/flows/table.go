@@ -159,6 +159,17 @@ func virtual(e connsync.Entry) netip.Addr {
 	return e.Virtual().Addr()
 }
 
+// sameVirtual is a quick test whether two entries belong to one address. It may miss some that do.
+func sameVirtual(a, b connsync.Entry) bool {
+	if a[0] != b[0] || a.Protocol() != b.Protocol() {
+		return false
+	}
+	if a.Is6() {
+		return [16]byte(a[offKey+16:]) == [16]byte(b[offKey+16:])
+	}
+	return [4]byte(a[offKey+4:]) == [4]byte(b[offKey+4:])
+}
+
 // belongs returns the address that counts a connection.
 func (t *Table) belongs(e connsync.Entry) *VIP {
 	at, found := t.vip(virtual(e))
@@ -175,9 +186,11 @@ func (t *Table) Known(e connsync.Entry) (known, same bool) {
 }
 
 // row returns the table's entry for a connection, or nil.
-func (t *Table) row(e connsync.Entry) connsync.Entry {
-	s := t.storeOf(e)
-	if place := s.find(e, s.hash(e)); place >= 0 {
+func (t *Table) row(e connsync.Entry) connsync.Entry { return t.rowOf(t.keyed(e)) }
+
+func (t *Table) rowOf(k keyed) connsync.Entry {
+	s := t.storeOf(k.Entry)
+	if place := s.find(k.Entry, k.hash); place >= 0 {
 		return s.at(place)
 	}
 	return nil
@@ -185,7 +198,15 @@ func (t *Table) row(e connsync.Entry) connsync.Entry {
 
 // alike compares all but the times.
 func alike(a, b connsync.Entry) bool {
-	return string(a[:offTime]) == string(b[:offTime]) && string(a[offTime+4:]) == string(b[offTime+4:])
+	return [offTime]byte(a) == [offTime]byte(b) && string(a[offTime+4:]) == string(b[offTime+4:])
+}
+
+// sameServer compares the real servers of two entries with one key.
+func sameServer(a, b connsync.Entry) bool {
+	if a.Is6() {
+		return a.Server() == b.Server()
+	}
+	return [2]byte(a[offPorts+4:]) == [2]byte(b[offPorts+4:]) && [4]byte(a[offKey+8:]) == [4]byte(b[offKey+8:])
 }
 
 // put adds or changes a connection. It reports whether it is new (see Change.New), and whether it is a
@@ -199,6 +220,7 @@ func (t *Table) put(v *VIP, e connsync.Entry, hash uint64) (fresh, rerouted bool
 		t.templates = t.rev
 	}
 	s := t.storeOf(e)
+	var row connsync.Entry
 	place := s.find(e, hash)
 	if place < 0 {
 		if s.len() >= t.maxOf(s) && !t.makeRoom(s, worthOf(e, deadline)) {
@@ -207,17 +229,20 @@ func (t *Table) put(v *VIP, e connsync.Entry, hash uint64) (fresh, rerouted bool
 		place, fresh = s.add(e, hash), true
 		t.edits++
 		v.Conns++
-		v.Digest += digest(e)
-	} else if row := s.at(place); !alike(row, e) {
-		rerouted = sticks(e) && row.Server() != e.Server()
+		row = s.change(place)
+		v.Digest += digestInPlace(row)
+	} else if row = s.change(place); !alike(row, e) {
+		moved := !sameServer(row, e)
+		rerouted = moved && sticks(e)
 		// A connection keeps its real server and firewall mark. If they differ, the client has
 		// reused its port and the report of the close was lost or overtaken.
-		fresh = row.Server() != e.Server() || row.Mark() != e.Mark() || row.Closes() != e.Closes()
+		fresh = moved || row.Mark() != e.Mark() || row.Closes() != e.Closes()
 		t.edits++
-		v.Digest += digest(e) - digest(row)
-		copy(s.change(place), e)
+		v.Digest -= digestInPlace(row)
+		copy(row, e)
+		v.Digest += digestInPlace(row)
 	}
-	s.change(place).SetTimeout(deadline)
+	row.SetTimeout(deadline)
 	if t.history.used() > 0 {
 		t.stampsOf(s).set(place, stamp{})
 	}

@@ -72,6 +72,7 @@ type director struct {
 	buffer   []word // what the kernel has said in the last seconds
 	caught   bool
 	flushed  uint64
+	settled  Settled
 	complete uint64        // the last question that it has answered
 	absent   connsync.Pool // whose real server is not in its kernel's table
 	scans    int
@@ -362,6 +363,8 @@ func (d *director) step(ev Event) {
 			case Flushed:
 				d.trace("%s has flushed", d.name)
 				d.flushed = a.ID
+			case Settled:
+				d.settled = a
 			case Complete:
 				d.complete = a.ID
 			case Caught:

@@ -146,8 +146,9 @@ func TestFilesBeyondLimitsAreRefused(t *testing.T) {
 // Each FILE in the help is in the table above, or has a reason not to be.
 func TestReadersAreListed(t *testing.T) {
 	exempt := []string{
-		"debug", "import --out", "snapshot save", "user add --file", // written
-		"push", // needs a cluster: see TestBundleLimits
+		"debug", "import --out", "snapshot save", "user add --file", "leave", // written
+		"reload", // needs a cluster: see TestReloadOnMembers
+		"push",   // needs a cluster: see TestBundleLimits
 		"snapshot restore --secret-file", "snapshot restore --etcd-ca", "snapshot restore --etcd-cert",
 		"snapshot restore --etcd-key", "snapshot restore --etcd-password-file", // shared with init
 	}

@@ -17,6 +17,7 @@ import (
 	"quorate/cmd/clusterctl/internal/membercmd"
 	"quorate/cmd/clusterctl/internal/overridecmd"
 	"quorate/cmd/clusterctl/internal/pushcmd"
+	"quorate/cmd/clusterctl/internal/reloadcmd"
 	"quorate/cmd/clusterctl/internal/servercmd"
 	"quorate/cmd/clusterctl/internal/statuscmd"
 	"quorate/cmd/clusterctl/internal/takeovercmd"
@@ -46,7 +47,7 @@ func executeWithin(ctx context.Context, limit memcap.Cap, args []string, s conso
 
 // readsConfiguration lists the commands whose memory grows with the size of a configuration.
 var readsConfiguration = []string{"check", "debug", "diff", "doctor", "edit", "fmt", "get", "import", "lsp", "probe",
-	"push", "render"}
+	"push", "reload", "render"}
 
 // delegate makes cmd fail with an error instead of a crash if it exceeds the memory limit.
 func delegate(cmd *cobra.Command, limit memcap.Cap) {
@@ -88,15 +89,15 @@ func newRoot(c *cli.Session) *cobra.Command {
 			statuscmd.Wait(c), statuscmd.Audit(c), statuscmd.Daemons(c),
 			pushcmd.History(c), configcmd.Get(c),
 			lab.Command("vrrp", "analyze VRRP traffic")}},
-		{"change", "Change", []*cobra.Command{pushcmd.Edit(c), pushcmd.Confirm(c), overridecmd.Failover(c),
-			pushcmd.Local(c), pushcmd.VRID(c), varcmd.Var(c)}},
+		{"change", "Change", []*cobra.Command{pushcmd.Edit(c), reloadcmd.Reload(c), pushcmd.Confirm(c),
+			overridecmd.Failover(c), pushcmd.Local(c), pushcmd.VRID(c), varcmd.Var(c)}},
 		{"check", "Files and diagnostics", []*cobra.Command{diagcmd.Debug(c, newRoot), diagcmd.Notify(c),
 			diagcmd.Probe(c), diagcmd.Genhash(c), configcmd.Render(c), configcmd.Fmt(c), configcmd.Diff(c),
 			configcmd.Import(c), configcmd.LSP(c)}},
 		{"cluster", "Cluster", []*cobra.Command{membercmd.Init(c), membercmd.Join(c), membercmd.Token(c),
 			membercmd.Member(c), accesscmd.User(c), accesscmd.Prometheus(c), accesscmd.Policy(c),
 			membercmd.Snapshot(c), membercmd.Migrate(c), membercmd.Recover(c), takeovercmd.TakeOver(c),
-			servercmd.RealServer(c)}},
+			membercmd.Leave(c), servercmd.RealServer(c)}},
 		{"lab", "Lab", []*cobra.Command{
 			lab.Command("demo", "demonstrate a failover in an isolated lab on this machine"),
 			lab.Command("sim", "simulate failovers, split brain and VRRP conflicts"),

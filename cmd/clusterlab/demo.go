@@ -50,8 +50,8 @@ on the first. Add --ecmp for a lab with IPVS and a router.`,
 	f.StringVar((*string)(&o.Level), "level", "auto",
 		"`mode` of the lab: auto, netns (this kernel's IPVS), uml (a guest kernel's IPVS) or vip (no IPVS)")
 	f.StringVar((*string)(&o.Fault), "fault", "power",
-		"`fault` to inject on the owner: power (switch off), cable (link down), kill (SIGKILL) or hang "+
-			"(SIGSTOP)")
+		"`fault` to inject on the owner: power (switch off), cable (link down), route (delete its default "+
+			"route), kill (SIGKILL) or hang (SIGSTOP)")
 	f.BoolVar(&o.ECMP, "ecmp", false, "make all directors active for one VIP, behind a BGP router")
 	f.StringVar(&o.Router, "router", "",
 		"with --ecmp: the routing `daemon`, frr or bird (default: whichever is installed)")

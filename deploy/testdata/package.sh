@@ -123,9 +123,7 @@ grep -q '"d1"' $known || fail "Prometheus does not hear of d1: $(cat $known)"
 say "Prometheus knows the directors"
 
 pkg -P quorate
-# keepalived's file lacks the line about the fence.
-grep -q "WARNING: /etc/keepalived/keepalived.conf differs from the last running configuration" /tmp/dpkg && grep -q "$vip" /etc/keepalived/keepalived.conf.quorate ||
-	fail "what ran is not saved: $(cat /tmp/dpkg)"
+grep -q "keepalived runs with /etc/keepalived/keepalived.conf" /tmp/dpkg || fail "the host has not left: $(cat /tmp/dpkg)"
 active keepalived && has_vip || fail "keepalived has not got its address back"
 active clusterd && fail "clusterd still runs"
 for left in /var/lib/quorate /etc/quorate /etc/systemd/system/multi-user.target.wants/clusterd.service; do

@@ -36,6 +36,9 @@ serve) # PRIORITY
 		    notify_stop "/etc/keepalived/notify.sh stop"
 		}
 	E
+	# With Debian's unit, systemd may kill the real keepalived's notify_stop.
+	sed -i '/^Type=/a KillMode=mixed' /lib/systemd/system/keepalived.service
+	systemctl daemon-reload
 	echo 'DAEMON_ARGS=--log-detail' >>/etc/default/keepalived
 	systemctl enable --now nginx keepalived
 	;;
@@ -55,7 +58,7 @@ end) # HOST, which must have given every answer
 repack) # the installed keepalived, as keepalived.deb
 	mkdir -p /tmp/deb/DEBIAN
 	cd /tmp/deb
-	cp --parents /usr/sbin/keepalived /lib/systemd/system/keepalived.service /etc/default/keepalived .
+	cp --parents /usr/sbin/keepalived /usr/share/snmp/mibs/KEEPALIVED-MIB.txt /lib/systemd/system/keepalived.service /etc/default/keepalived .
 	sed -i '$d' etc/default/keepalived
 	echo /etc/default/keepalived >DEBIAN/conffiles
 	for script in preinst postinst prerm postrm; do cp "/var/lib/dpkg/info/keepalived.$script" "DEBIAN/$script"; done
@@ -78,7 +81,7 @@ repack-rpm) # the same as keepalived.rpm, which rpm then takes for installed
 		cp --parents $files /etc/sysconfig/keepalived /etc/keepalived/keepalived.conf %{buildroot}
 		: >%{buildroot}/etc/keepalived/keepalived.conf
 		%preun
-		[ \$1 != 0 ] || systemctl --no-reload disable --now keepalived.service
+		[ \$1 != 0 ] || systemctl --no-reload disable --now keepalived.service || :
 		%files
 		${files/ /$'\n'}
 		%dir /etc/keepalived

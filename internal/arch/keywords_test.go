@@ -32,10 +32,8 @@ var resolvedByParser = map[string]string{
 	"Cluster.DeadInterval":  "Instance.AdvertInt", // with DeadIntervals, in Config.Timing
 	"Cluster.DeadIntervals": "Instance.AdvertInt",
 	"Global.GARPExtraAll":   "Instance.GARPExtraAll",
-	"Global.VRRPStrict":     "Instance.Accept",
 	"Instance.Family":       "Instance.Version",
 	"Instance.State":        "Instance.Priority",
-	"Instance.Strict":       "Instance.Accept",
 	"Global.MinGARP":        "Instance.GARPMasterRepeat",
 }
 

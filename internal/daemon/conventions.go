@@ -2,15 +2,18 @@ package daemon
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
 
 	"quorate/config"
 	"quorate/internal/buildinfo"
@@ -42,22 +45,24 @@ Config options:  NFTABLES LVS REGEX VRRP VRRP_AUTH VRRP_VMAC JSON BFD SNMP_VRRP 
 // followKeepalived replaces clusterd's defaults with keepalived's. The supervisor and its workers have the same
 // command line, so all arrive at the same settings.
 func (s *settings) followKeepalived(f *pflag.FlagSet) {
-	s.file = cmp.Or(s.file, dropin.ConfigFile)
+	if s.file == "" {
+		s.file = defaultFileOfDaemon()
+	}
 	s.takeOver = s.takeOver || os.Getenv(takeOverEnv) != ""
 	_ = os.Unsetenv(takeOverEnv) // an upgrade keeps the environment
 	if !f.Changed("no-syslog") {
 		s.facility = cmp.Or(s.facility, dropin.Facility)
 	}
-	namespace, instance := s.namespace, ""
+	names := pidNames{namespace: s.namespace}
 	if s.pidFile == "" || s.vrrpPID == "" || s.checkerPID == "" {
-		namespace, instance = startingKeywords(s.file)
-		namespace = cmp.Or(s.namespace, namespace)
+		names = startingKeywords(s.file)
+		names.namespace = cmp.Or(s.namespace, names.namespace)
 	}
 	if s.upgrade && s.pidFile == "" {
 		s.pidFile = runningPIDFile(s.file, s.namespace)
 	}
 	if s.pidFile == "" { // otherwise the children's default files would belong to another daemon
-		s.pidFile = dropin.PIDPath(dropin.Name, namespace, instance)
+		s.pidFile = names.path(dropin.Name)
 	}
 	if abs, err := filepath.Abs(s.pidFile); err == nil {
 		s.pidFile = abs
@@ -67,29 +72,72 @@ func (s *settings) followKeepalived(f *pflag.FlagSet) {
 		d = dropin.Adopt(s.pidFile)
 	}
 	if !f.Changed("pid") || d.ID == dropin.DefaultID {
-		s.vrrpPID = cmp.Or(s.vrrpPID, dropin.PIDPath("vrrp", namespace, instance))
-		s.checkerPID = cmp.Or(s.checkerPID, dropin.PIDPath("checkers", namespace, instance))
+		s.vrrpPID = cmp.Or(s.vrrpPID, names.path("vrrp"))
+		s.checkerPID = cmp.Or(s.checkerPID, names.path("checkers"))
 	}
 	s.memberRunDir = s.runDir
 	if !f.Changed("run-dir") {
 		s.runDir, s.ownsRunDir = d.RunDir(), true
+		if _, err := os.Stat(s.runDir); err != nil && !canCreate(s.runDir) { // keepalived needs no writable /run
+			s.runDir = filepath.Join(filepath.Dir(s.pidFile), filepath.Base(dropin.RunRoot)+"-"+d.ID)
+		}
 	}
-	s.note = dropin.Note{ID: d.ID, PID: os.Getpid(), PIDFile: s.pidFile, Namespace: namespace, RunDir: s.runDir}
+	s.note = dropin.Note{ID: d.ID, PID: os.Getpid(), PIDFile: s.pidFile, Namespace: names.namespace, RunDir: s.runDir}
 	s.note.File, _ = filepath.Abs(s.file)
 }
 
-// keywordsEnv holds the result of pidKeywords at the daemon's start, as NAMESPACE/INSTANCE.
+// canCreate reports whether a directory is writable, or could be made.
+func canCreate(dir string) bool {
+	err := unix.Access(dir, unix.W_OK)
+	return err == nil || errors.Is(err, unix.ENOENT) && dir != "/" && canCreate(filepath.Dir(dir))
+}
+
+// fileEnv holds the default configuration file that the daemon has chosen at its start.
+const fileEnv = "QUORATE_DEFAULT_FILE"
+
+func defaultFileOfDaemon() string {
+	if file := os.Getenv(fileEnv); file != "" {
+		return file
+	}
+	file := dropin.ConfigFile
+	if !dropin.Current().AsKeepalived() { // otherwise an earlier release has started it
+		program, _ := exec.LookPath(os.Args[0])
+		file = dropin.DefaultFile("", program)
+	}
+	_ = os.Setenv(fileEnv, file) // the name and value are valid
+	return file
+}
+
+// pidNames are the keywords that change the paths of the PID files.
+type pidNames struct {
+	namespace, instance string
+	inDirectory         bool // use_pid_dir
+}
+
+func (n pidNames) path(process string) string {
+	path := dropin.PIDPath(process, n.namespace, n.instance)
+	if n.inDirectory && n.namespace == "" {
+		return filepath.Join(filepath.Dir(path), dropin.Name, filepath.Base(path))
+	}
+	return path
+}
+
+// keywordsEnv holds the result of pidKeywords at the daemon's start, as NAMESPACE/INSTANCE or NAMESPACE/INSTANCE/.
 const keywordsEnv = "QUORATE_PID_KEYWORDS"
 
 // startingKeywords is pidKeywords for the file as it was when the daemon started. So an edit moves neither the PID
 // files nor the run directory, which the workers and the supervisor's successor after an upgrade must find.
-func startingKeywords(path string) (namespace, instance string) {
-	namespace, instance, known := strings.Cut(os.Getenv(keywordsEnv), "/")
-	if !known {
-		namespace, instance = pidKeywords(path)
-		_ = os.Setenv(keywordsEnv, namespace+"/"+instance) // the name and value are valid
+func startingKeywords(path string) pidNames {
+	if parts := strings.Split(os.Getenv(keywordsEnv), "/"); len(parts) > 1 {
+		return pidNames{parts[0], parts[1], len(parts) > 2}
 	}
-	return namespace, instance
+	n := pidKeywords(path)
+	value := n.namespace + "/" + n.instance
+	if n.inDirectory {
+		value += "/"
+	}
+	_ = os.Setenv(keywordsEnv, value) // the name and value are valid
+	return n
 }
 
 // runningPIDFile returns the PID file of the only daemon that runs a configuration file, or "". namespace is the
@@ -105,24 +153,26 @@ func runningPIDFile(file, namespace string) string {
 	return list[0].PIDFile
 }
 
-// pidKeywords returns the values of net_namespace and instance in a main file, which change the PID files' names.
-// The supervisor does not parse configurations.
-func pidKeywords(path string) (namespace, instance string) {
+// pidKeywords reads the keywords in a main file. The supervisor does not parse configurations.
+func pidKeywords(path string) (n pidNames) {
 	f, err := conffile.Open(path)
 	if err != nil {
-		return "", ""
+		return n
 	}
 	defer f.Close()
 	text, _ := io.ReadAll(io.LimitReader(f, config.MaxBytes))
-	keyword := regexp.MustCompile(`(?m)^[ \t]*(net_namespace|instance)[ \t]+"?([\w.-]+)`)
+	keyword := regexp.MustCompile(`(?m)^[ \t]*(?:(net_namespace|instance)[ \t]+"?([\w.-]+)|use_pid_dir\b)`)
 	for _, m := range keyword.FindAllSubmatch(text, -1) {
-		if string(m[1]) == "instance" {
-			instance = string(m[2])
-		} else {
-			namespace = string(m[2])
+		switch string(m[1]) {
+		case "instance":
+			n.instance = string(m[2])
+		case "net_namespace":
+			n.namespace = string(m[2])
+		default:
+			n.inDirectory = true
 		}
 	}
-	return namespace, instance
+	return n
 }
 
 // withFlags applies the flags that stand for keywords under the name keepalived.

@@ -23,6 +23,7 @@ type likeKeepalived struct {
 	vrrpPID     string
 	checkerPID  string
 	signum      string
+	testOutput  string // of -t
 	genhash     bool
 	version     bool
 	takeOver    bool
@@ -41,6 +42,9 @@ var withoutEffect = []struct{ long, short, value, why string }{
 	{"no_bfd", "B", "", ""},
 	{"bfd_pid", "b", "FILE", ""},
 	{"all", "", "", ""},
+	{"ignore-sigint", "", "", "clusterd stops at SIGINT"},
+	{"keepalived-log-file", "g", "FILE", "read the log in syslog, or with -l on standard error"},
+	{"flush-log-file", "", "", ""},
 	{"all-config", "e", "", "in the configuration file, add include_check above the include lines"},
 }
 
@@ -89,6 +93,7 @@ func (k *likeKeepalived) add(f *pflag.FlagSet) {
 		_ = f.MarkHidden(w.long)
 	}
 	f.Lookup("core-dump-pattern").NoOptDefVal = "core"
+	f.Lookup("keepalived-log-file").NoOptDefVal = "keepalived.log"
 }
 
 // signals are keepalived's names for what a signal asks for.
@@ -141,7 +146,11 @@ func (k *likeKeepalived) notePID(worker string, log *slog.Logger) func() {
 	if err := writeNumber(path, os.Getpid()); err != nil {
 		log.Warn("cannot write the PID file of this worker", "error", err)
 	}
-	return func() { _ = os.Remove(path) }
+	return func() {
+		if text, _ := os.ReadFile(path); strings.TrimSpace(string(text)) == strconv.Itoa(os.Getpid()) {
+			_ = os.Remove(path) // unless a keepalived has taken over
+		}
+	}
 }
 
 // facilityOf reads -S: 0 to 7, local0 to local7, user or daemon.

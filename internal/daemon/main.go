@@ -171,6 +171,12 @@ By default it runs as a cluster member and gets its configuration from
 	s.likeKeepalived.add(f)
 	f.StringVar(&s.worker, "worker", "", "")
 	_ = f.MarkHidden("worker")
+	if startedAsKeepalived() {
+		cmd.InitDefaultHelpFlag()
+		args, output := fromGetopt(os.Args[1:], f)
+		cmd.SetArgs(append([]string{}, args...)) // nil would mean os.Args
+		s.testOutput = output
+	}
 	return cmd
 }
 
@@ -204,6 +210,13 @@ func run(cmd *cobra.Command, s *settings) error {
 	}
 	if s.test {
 		s.file = cmp.Or(s.file, defaultFile)
+		if s.testOutput != "" {
+			out, err := os.OpenFile(s.testOutput, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|syscall.O_NOFOLLOW, 0o600)
+			if err != nil {
+				return &exitError{exitFatal, err}
+			}
+			os.Stderr = out
+		}
 		switch status, done, err := s.memory.Delegate(ctx); {
 		case !done:
 			return test(s)
@@ -230,6 +243,7 @@ func run(cmd *cobra.Command, s *settings) error {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	host.NameProcess(filepath.Base(os.Args[0])) // after fork, the kernel calls it "exe"
 	s.warn(cmd.Flags(), log)
+	restarted := dropin.Running(s.pidPath()) == os.Getpid() // only an exec keeps the PID
 	release, err := s.claimRunDir()
 	switch {
 	case err == nil:
@@ -244,7 +258,7 @@ func run(cmd *cobra.Command, s *settings) error {
 		return &exitError{exitFatal, err}
 	}
 	if placeholder {
-		return s.holdPlace(ctx, log)
+		return s.holdPlace(ctx, restarted, log)
 	}
 	if s.file == "" && !upgraded {
 		if member, err := s.awaitMembership(ctx, log); !member {
@@ -316,7 +330,13 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		Logger: log, Started: s.started}
 	cfg.Binary, _ = os.Executable() // unknown: an upgrade is refused
 	add := func(name string) { cfg.Workers = append(cfg.Workers, supervisor.Worker{Name: name, Args: args}) }
-	witness := s.isWitness()
+	witness := s.isWitness() || s.file == "" && s.isLeaving()
+	handedBack := filepath.Join(s.runDir, dropin.HandedBackName)
+	_ = os.Remove(handedBack)
+	if dropin.SetPredecessor(0); s.note.ID != "" && s.isLeaving() {
+		member, _, _ := host.ReadNote(s.memberRunDir)
+		dropin.SetPredecessor(member)
+	}
 	if !s.checkOnly && !witness {
 		add("vrrp")
 		cfg.Workers[0].StandIn = standIn
@@ -368,7 +388,7 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	if !s.vrrpOnly && !witness {
 		cfg.Workers, cfg.Pairs = append(cfg.Workers, bgpWorker()), append(cfg.Pairs, [2]string{"checker", "bgp"})
 	}
-	if !upgraded && !witness && s.mayHave("startup_script") {
+	if !upgraded && !witness && !dropin.HasPredecessor() && s.mayHave("startup_script") {
 		s.started() // the script may take long
 		once(startupScript, args, log)
 	}
@@ -378,7 +398,7 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	if failed && !witness {
 		once(release, args, log)
 	}
-	if !witness {
+	if os.Remove(handedBack) != nil && !witness {
 		once(shutdownScript, args, log)
 	}
 	if failed {
@@ -532,6 +552,10 @@ func signals(ctx context.Context) (context.Context, <-chan struct{}) {
 		<-term
 		if parentKilled(parent) {
 			time.Sleep(orphanDelay)
+		} else if dropin.Current().AsKeepalived() && os.Getenv("INVOCATION_ID") != "" {
+			// keepalived.service has each of its processes signalled, until no new one appears. A notify_stop
+			// script that starts during that sweep is killed.
+			time.Sleep(50 * time.Millisecond)
 		}
 		cancel()
 	}()

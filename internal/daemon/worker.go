@@ -163,8 +163,19 @@ func (s *settings) suspended() func() string {
 	if s.file != "" {
 		return nil
 	}
+	noticed := noticedPath(s.runDir, s.worker)
+	_ = os.Remove(noticed)
+	was := false
 	return func() string {
-		if pidFile := dropin.Follows(s.stateDir); pidFile != "" && dropin.Running(pidFile) == 0 {
+		pidFile := dropin.Follows(s.stateDir)
+		stopped := pidFile != "" && dropin.Running(pidFile) == 0
+		switch {
+		case stopped && !was:
+			_ = os.WriteFile(noticed, nil, 0o644) // without it, the stop of keepalived only takes longer
+		case was && !stopped:
+			_ = os.Remove(noticed)
+		}
+		if was = stopped; stopped {
 			return "keepalived is stopped on this host"
 		}
 		return ""

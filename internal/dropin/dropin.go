@@ -18,6 +18,17 @@ const (
 	Version = "Keepalived v2.2.7 (quorate)"
 )
 
+// DefaultFile returns the configuration that a keepalived reads without -f. A build from source, which is installed
+// below /usr/local, looks there first. root is the prefix of its files.
+func DefaultFile(root, program string) string {
+	const local = "/usr/local"
+	exists := func(path string) bool { _, err := os.Stat(root + path); return err == nil }
+	if exists(local+ConfigFile) && (strings.HasPrefix(program, local+"/") || !exists(ConfigFile)) {
+		return local + ConfigFile
+	}
+	return ConfigFile
+}
+
 // RunRoot holds one run directory for each daemon. It is not below /run/quorate, which systemd deletes when
 // clusterd.service stops.
 const RunRoot = "/run/quorate-keepalived"

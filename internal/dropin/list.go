@@ -18,6 +18,8 @@ type Note struct {
 	File      string `json:"file"`
 	Namespace string `json:"namespace,omitempty"` // from -s or net_namespace
 	RunDir    string `json:"run_dir"`
+	// Placeholder says that the process is only the switch for a cluster member's VIPs.
+	Placeholder bool `json:"placeholder,omitempty"`
 }
 
 // Save writes the note into its run directory.
@@ -30,7 +32,21 @@ func (n Note) Save() error {
 }
 
 // List returns the running daemons below root, which is RunRoot except in tests. The default daemon comes first.
-func List(root string) (list []Note) {
+func List(root string) []Note {
+	return slices.DeleteFunc(notes(root), func(n Note) bool { return n.Placeholder })
+}
+
+// Placeholder returns the running keepalived on which a member's VIPs depend. Its PID is 0 if there is none.
+func Placeholder(root, stateDir string) Note {
+	for _, n := range notes(root) {
+		if n.Placeholder && n.PIDFile == Follows(stateDir) {
+			return n
+		}
+	}
+	return Note{}
+}
+
+func notes(root string) (list []Note) {
 	paths, _ := filepath.Glob(filepath.Join(root, "*", noteName))
 	for _, path := range paths {
 		var n Note

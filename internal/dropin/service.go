@@ -15,6 +15,21 @@ import (
 // although the daemon runs in clusterd.service.
 const FollowsName = "follows-keepalived"
 
+// HandedBackName is a file in the run directory of a daemon that a keepalived has replaced. That daemon must not run
+// shutdown_script.
+const HandedBackName = "handed-back"
+
+const predecessorEnv = "QUORATE_PREDECESSOR"
+
+// SetPredecessor tells this daemon's workers that it replaces the cluster member with that PID, or none for 0.
+func SetPredecessor(pid int) { _ = os.Setenv(predecessorEnv, strconv.Itoa(pid)) }
+
+// HasPredecessor reports whether the member that this daemon replaces is still running.
+func HasPredecessor() bool {
+	pid, _ := strconv.Atoi(os.Getenv(predecessorEnv))
+	return pid > 0 && syscall.Kill(pid, 0) == nil
+}
+
 // Follow makes the director of a state directory depend on the process of a PID file.
 func Follow(stateDir, pidFile string) error {
 	path := filepath.Join(stateDir, FollowsName)
@@ -44,6 +59,10 @@ func Running(pidFile string) int {
 	stat := readSmall(fmt.Sprintf("/proc/%d/stat", pid))
 	// After an upgrade, the process has its file's name for a moment.
 	named := bytes.Contains(stat, []byte(" ("+Name)) || bytes.Contains(stat, []byte(" (clusterd) "))
+	if !named { // process_name does not change the command line
+		program, _, _ := bytes.Cut(readSmall(fmt.Sprintf("/proc/%d/cmdline", pid)), []byte{0})
+		named = filepath.Base(string(program)) == Name
+	}
 	if !named || bytes.Contains(stat, []byte(") Z ")) {
 		return 0
 	}

@@ -11,10 +11,12 @@ type Facts struct {
 	Check string `json:"check,omitempty"`
 	// Trackers are all that lower the priority, including those that only express a preference.
 	Trackers Names `json:"trackers,omitzero"`
-	// Host are the checks of doctor that find client traffic lost on this host, and NoIPVS.
+	// Host are the checks of doctor that find client traffic lost on this host, NoIPVS, and see OfLink.
 	Host Names `json:"host,omitzero"`
 	// Services are the virtual servers that have no real server here, or too few for their quorum.
 	Services Names `json:"services,omitzero"`
+	// Ports are those of vip_probe lines on which no program listens here.
+	Ports Names `json:"ports,omitzero"`
 	// Servers are the real servers that fail their checks here.
 	Servers Names `json:"servers,omitzero"`
 	Sync    Sync  `json:"sync,omitempty"`
@@ -40,6 +42,7 @@ const (
 func (f *Facts) Add(o Facts) {
 	f.Host.Merge(o.Host)
 	f.Services.Merge(o.Services)
+	f.Ports.Merge(o.Ports)
 	f.Servers.Merge(o.Servers)
 }
 

@@ -1,6 +1,9 @@
 package fitness
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // Verdict is the short form of an Answer.
 type Verdict string
@@ -19,6 +22,7 @@ type Reason string
 const (
 	HostFault        Reason = "host"
 	NoService        Reason = "service"
+	NoListener       Reason = "listener"
 	LacksConnections Reason = "connections"
 	CheckFails       Reason = "check"
 	LacksOthers      Reason = "other-connections"
@@ -49,6 +53,9 @@ func Judge(candidate, owner *Facts) Answer {
 	if name, found := candidate.Services.beyond(theirs.Services); found {
 		return Answer{contrast, NoService, name}
 	}
+	if name, found := candidate.Ports.beyond(theirs.Ports); found {
+		return Answer{contrast, NoListener, name}
+	}
 	server, lacksServer := candidate.Servers.beyond(theirs.Servers)
 	switch {
 	case candidate.Sync == Missing:
@@ -71,13 +78,14 @@ func OwnerFails(owner, candidate *Facts) bool {
 	_, tracker := owner.Trackers.beyond(candidate.Trackers)
 	_, host := owner.Host.beyond(candidate.Host)
 	_, service := owner.Services.beyond(candidate.Services)
-	return tracker || host || service
+	_, port := owner.Ports.beyond(candidate.Ports)
+	return tracker || host || service || port
 }
 
 // FailsClients reports whether the director is known to fail clients that the owner serves. A failed check is not
 // enough, because it may be a preference, and neither is one real server, which the owner may not have checked yet.
 func (a Answer) FailsClients() bool {
-	return a.Verdict == Unfit && (a.Reason == HostFault || a.Reason == NoService || a.Reason == LacksConnections)
+	return a.Verdict == Unfit && slices.Contains([]Reason{HostFault, NoService, NoListener, LacksConnections}, a.Reason)
 }
 
 // AboutConnections reports whether the reason is connection sync.
@@ -103,10 +111,14 @@ func (a Answer) String() string {
 	case HostFault:
 		if a.Subject == NoIPVS {
 			return "has no IPVS in its kernel"
+		} else if OfLink(a.Subject) {
+			return "has a fault on the path to its gateway"
 		}
 		return "would drop client traffic (doctor's check " + cmp.Or(a.Subject, "of the host") + " fails)"
 	case NoService:
 		return "has too few real servers for " + cmp.Or(a.Subject, "a virtual server")
+	case NoListener:
+		return "has no program that listens on " + cmp.Or(a.Subject, "a probed port")
 	case LacksConnections:
 		return "lacks some of the owner's connections"
 	case CheckFails:

@@ -90,6 +90,11 @@ func Outranks(in node.InstanceStatus, priority, master int) bool {
 	return master < priority && (master < in.PreemptBelow || in.PreemptBelow == 0 && in.Preempt)
 }
 
+// Yields reports whether a failover can take an instance from its owner.
+func Yields(owner node.InstanceStatus) bool {
+	return owner.Follows == "" && owner.Base < vrrp.PriorityOwner
+}
+
 // Obstacle is why a backup leaves the VIP with a living owner.
 type Obstacle uint8
 

@@ -20,6 +20,8 @@ const (
 	SendFailed  Reason = "send-failed"      // the director's adverts do not get out
 	Rejected    Reason = "adverts-rejected" // the two owners disagree on a setting, such as the password
 	LeaseLost   Reason = "lease-lost"
+	// FailedClients is an automatic failover to Cause.Director from an owner that was alive.
+	FailedClients Reason = "failed-clients"
 )
 
 // Recoveries and changes.

@@ -77,11 +77,6 @@ func cut(b []byte) (Entry, error) {
 	if len(b) < Size4 {
 		return nil, errors.New("truncated")
 	}
-	// Nearly all entries are TCP over IPv4 without options, and each is cut several times on its way.
-	if binary.BigEndian.Uint32(b) == protocolTCP<<16|Size4 && binary.BigEndian.Uint16(b[8:]) < statesTCP &&
-		Entry(b).Flags()&Template == 0 {
-		return b[:Size4:Size4], nil
-	}
 	base, size := Size4, binary.BigEndian.Uint16(b[2:])
 	if b[0]&ipv6 != 0 {
 		base = Size6

@@ -53,6 +53,19 @@ func Entries(b []byte, count int) Message { return Message{rest: b, left: count,
 
 // Next returns the next connection, nil after the last one or when the rest is of no use.
 func (m *Message) Next() Entry {
+	// Nearly all entries are TCP over IPv4 without options, and each is read several times on its way.
+	if b := m.rest; m.left > 0 && len(b) >= Size4 && isPlainTCP(b) {
+		m.left, m.rest = m.left-1, b[Size4:]
+		return b[:Size4:Size4]
+	}
+	return m.cutNext()
+}
+
+func isPlainTCP(e Entry) bool {
+	return binary.BigEndian.Uint32(e) == protocolTCP<<16|Size4 && e.State() < statesTCP && e.Flags()&Template == 0
+}
+
+func (m *Message) cutNext() Entry {
 	if m.left == 0 || m.err != nil {
 		return nil
 	}
@@ -78,8 +91,9 @@ func align(n int) int { return (n + 3) &^ 3 }
 
 // AppendEntry adds a connection to others, aligned as in a message.
 func AppendEntry(b []byte, e Entry) []byte {
-	var padding [3]byte
-	b = append(b, padding[:align(len(b))-len(b)]...)
+	for len(b)%4 != 0 {
+		b = append(b, 0)
+	}
 	return append(b, e...)
 }
 

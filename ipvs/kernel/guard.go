@@ -20,8 +20,56 @@ func guardRules() *nftables.Table {
 	return &nftables.Table{Name: "quorate-sync", Family: nftables.TableFamilyIPv4}
 }
 
-// guard lets nobody but root send to the daemons, to Sync, and to the private service of Kick,
-// where each packet may make a connection. Packets of the kernel itself have no user, and pass.
+// loopbackRules is the same table for kernels with an egress hook.
+func loopbackRules() *nftables.Table {
+	return &nftables.Table{Name: guardRules().Name, Family: nftables.TableFamilyNetdev}
+}
+
+// guardLoopback lets only root send to the daemons' group and to the private service of Kick. Its hook belongs to
+// lo, so a forwarded packet does not pass it. It needs Linux 5.16.
+//
+// It compares no ports, because before Linux 6.11 this hook may read them from the wrong offset. IPVS has seen a
+// packet by then, so another user can still open a connection to the private service, as to any other. See isMarker.
+func guardLoopback() error {
+	t := loopbackRules()
+	c, err := withoutTable(t)
+	if err != nil {
+		return err
+	}
+	c.DelTable(c.AddTable(guardRules()))
+	c.AddTable(t)
+	egress := c.AddChain(&nftables.Chain{Table: t, Name: "egress", Type: nftables.ChainTypeFilter,
+		Hooknum: nftables.ChainHookEgress, Priority: nftables.ChainPriorityFilter, Device: "lo"})
+	for _, to := range [][4]byte{syncGroup, kickService.Addr().As4(), kickServer.Addr().As4()} {
+		// ip daddr TO meta skuid != 0 drop
+		c.AddRule(&nftables.Rule{Table: t, Chain: egress, Exprs: []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.BigEndian.AppendUint16(nil, unix.ETH_P_IP)},
+			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 16, Len: 4},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: to[:]},
+			&expr.Meta{Key: expr.MetaKeySKUID, Register: 1},
+			&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: make([]byte, 4)},
+			&expr.Verdict{Kind: expr.VerdictDrop},
+		}})
+	}
+	return c.Flush()
+}
+
+// takeOnlyGroup makes a socket that is bound to all addresses ignore unicast packets, which guardLoopback lets pass.
+func takeOnlyGroup(fd int) error {
+	const destination = 1<<32 - 0x100000 + 16 // SKF_NET_OFF is the IP header
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: destination},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: binary.BigEndian.Uint32(syncGroup[:]), Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: 1 << 16},
+		{Code: unix.BPF_RET | unix.BPF_K},
+	}
+	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
+		&unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
+}
+
+// guard is for older kernels. It lets nobody but root send to the daemons, to Sync, and to the private service of
+// Kick, where each packet may make a connection. Packets of the kernel itself have no user, and pass.
 func guard() error {
 	t := guardRules()
 	c, err := withoutTable(t)
@@ -94,7 +142,7 @@ func withoutTable(t *nftables.Table) (*nftables.Conn, error) {
 // are not touched.
 func RemoveSync(b ipvs.Backend) error {
 	errs := []error{b.Apply(removeKick())}
-	for _, t := range []*nftables.Table{guardRules(), arrivedRules()} {
+	for _, t := range []*nftables.Table{guardRules(), loopbackRules(), arrivedRules()} {
 		if c, err := withoutTable(t); err == nil {
 			_ = c.Flush() // a kernel without nftables has none
 		}

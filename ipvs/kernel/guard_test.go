@@ -84,3 +84,38 @@ func writeTo(f *os.File, addr [4]byte, port int, b []byte) (failed error) {
 		failed = unix.Sendto(int(fd), b, 0, &unix.SockaddrInet4{Addr: addr, Port: port})
 	}), failed)
 }
+
+// TestGuardOfLoopback: whichever hook the kernel has, only root reaches the sockets of a Sync.
+func TestGuardOfLoopback(t *testing.T) {
+	withFirewall(t)
+	s, err := openSync()
+	if err != nil || s.Unguarded != nil {
+		t.Fatal(err, s.Unguarded)
+	}
+	defer func() { _ = s.Close() }()
+	master, backup := ipvs.LocalDaemons()
+	for _, c := range []struct {
+		to     *os.File
+		addr   [4]byte
+		port   int
+		byRoot bool
+	}{{s.reports, syncGroup, master.Port, true}, {s.out, syncGroup, backup.Port, true}, {s.out, [4]byte{127, 0, 0, 1}, backup.Port, false}} {
+		for _, uid := range []int{65534, 0} {
+			before, _ := unix.SetfsuidRetUid(uid)
+			out, err := listen([4]byte{}, 0)
+			if _, back := unix.SetfsuidRetUid(before); err != nil || back != nil {
+				t.Fatal(errors.Join(err, back))
+			}
+			_ = writeTo(out, c.addr, c.port, []byte("hello")) // only the output hook reports a drop
+			_ = out.Close()
+			time.Sleep(50 * time.Millisecond)
+			err = control(c.to, func(fd int) error {
+				_, _, err := unix.Recvfrom(fd, make([]byte, 8), unix.MSG_DONTWAIT)
+				return err
+			})
+			if want := uid == 0 && c.byRoot; (err == nil) != want {
+				t.Errorf("user %d to %v port %d: received: %v, want success: %v", uid, c.addr, c.port, err, want)
+			}
+		}
+	}
+}

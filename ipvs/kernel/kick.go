@@ -105,8 +105,12 @@ func (s *Sync) Kick(ctx context.Context, b ipvs.Backend) error {
 	defer context.AfterFunc(ctx, func() { _ = ticker.Close() })()
 	calm, added, k := time.Duration(0), time.Now(), &s.kick
 	ticker.Run(func() (next time.Duration) {
-		var flows bool
-		if flows, err = k.flows(); err != nil {
+		busy := k.reports.Swap(0) >= kickBusy
+		flows := busy
+		if !busy {
+			flows, err = k.flows()
+		}
+		if err != nil {
 			err = fmt.Errorf("cannot check for IPVS traffic: %w", err)
 			return 0
 		}
@@ -114,7 +118,7 @@ func (s *Sync) Kick(ctx context.Context, b ipvs.Backend) error {
 			calm = 0
 			k.owed.Store(true)
 		}
-		if k.reports.Swap(0) < kickBusy && k.owed.Swap(false) && !k.push() && time.Since(added) > kickCalm {
+		if !busy && k.owed.Swap(false) && !k.push() && time.Since(added) > kickCalm {
 			_ = b.Apply(add) // somebody has emptied the table
 			added = time.Now()
 		}

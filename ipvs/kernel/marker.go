@@ -29,11 +29,16 @@ func (s *Sync) Mark() (uint32, error) {
 // without connections if it has only met a marker.
 func (s *Sync) Marked() uint32 { return s.markers.read.Load() }
 
+// isMarker reports whether a connection of the private service comes from Mark. Only root can use its client port.
+func isMarker(e connsync.Entry) bool {
+	return e.Client().Addr().As4()[2] >= 0x80 && e.Client().Port() == kickServer.Port()
+}
+
 // note reports whether a connection of the private service is a new marker.
 func (m *markers) note(e connsync.Entry) bool {
 	from, sent := e.Client().Addr().As4(), m.sent.Load()
 	n := sent - (sent-(uint32(from[2])<<8|uint32(from[3])))%markerCount
-	if from[2] < 0x80 || n <= m.read.Load() {
+	if !isMarker(e) || n <= m.read.Load() {
 		return false
 	}
 	m.read.Store(n)

@@ -34,6 +34,7 @@ type Sync struct {
 	reports *os.File      // outside Go's poller, which would wake the process for every message
 	in      *nowait.Epoll // waits for reports
 	buf     [4096]byte    // of one message: the master sends short ones, see ipvs.LocalDaemons
+	receive func(socket int) ([]byte, error)
 	garbled atomic.Uint64
 
 	out     *os.File
@@ -63,28 +64,45 @@ var syncGroup = [4]byte{224, 0, 0, 81}
 // OpenSync opens the sockets, and has the firewall guard them. IPVS must be loaded, which Open
 // does. See RemoveSync.
 func OpenSync() (*Sync, error) {
-	s, err := openSync()
+	s, _, err := OpenSyncWith(nil, nil)
+	return s, err
+}
+
+// OpenSyncWith is OpenSync for a process that continues the work of another. It reads the reports from that one's
+// socket unless that is nil, and returns the socket in use, which belongs to the Sync. Unless receive is nil, it replaces
+// recv(2) on that socket, and must fail with EAGAIN instead of waiting.
+func OpenSyncWith(reports *os.File, receive func(socket int) ([]byte, error)) (*Sync, *os.File, error) {
+	s, err := openSyncOn(reports)
+	if receive != nil {
+		s.receive = receive
+	}
 	if err == nil {
 		err = s.kick.open()
 	}
 	if err != nil {
 		_ = s.Close()
-		return nil, fmt.Errorf("cannot open the sockets used to reach the kernel's IPVS sync daemons: %w", err)
+		return nil, nil, fmt.Errorf("cannot open the sockets used to reach the kernel's IPVS sync daemons: %w", err)
 	}
-	return s, nil
+	return s, s.reports, nil
 }
 
-func openSync() (*Sync, error) {
+func openSyncOn(reports *os.File) (*Sync, error) {
 	master, backup := ipvs.LocalDaemons()
 	s := &Sync{backup: procAddress(syncGroup, backup.Port),
 		to:     unix.SockaddrInet4{Addr: syncGroup, Port: backup.Port},
-		writer: connsync.Writer{ID: byte(backup.ID), Max: injectMessage}, Unguarded: guard()}
+		writer: connsync.Writer{ID: byte(backup.ID), Max: injectMessage}, reports: reports}
+	s.receive = s.recv
+	if guardLoopback() != nil {
+		s.Unguarded = guard()
+	}
 	// The kernel does not report an address again that the previous process has just used.
 	first := markerCount + rand.Uint32N(markerCount)
 	s.markers.sent.Store(first)
 	s.markers.read.Store(first)
 	var err error
-	s.reports, err = listenWith(syncGroup, master.Port, 0)
+	if reports == nil {
+		s.reports, err = listenWith(syncGroup, master.Port, 0)
+	}
 	if err == nil {
 		s.in, err = nowait.NewEpoll()
 	}
@@ -93,6 +111,9 @@ func openSync() (*Sync, error) {
 	}
 	if err == nil { // the address tells it from the daemon's in /proc/net/udp
 		s.out, err = listen([4]byte{}, backup.Port)
+	}
+	if err == nil {
+		err = control(s.out, takeOnlyGroup)
 	}
 	if err == nil { // as long as it is open it shows this namespace
 		s.sockets, err = os.Open("/proc/thread-self/net/udp")
@@ -150,7 +171,7 @@ func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
 	for marked := false; ; {
 		err = control(s.reports, func(fd int) error {
 			for len(entries)+len(s.buf) <= cap(entries) || count == 0 {
-				n, err := nowait.Receive(fd, s.buf[:], 0)
+				message, err := s.receive(fd)
 				if errors.Is(err, unix.EAGAIN) && count == 0 && !marked {
 					return s.in.Arm(unix.EPOLL_CTL_MOD, fd)
 				} else if errors.Is(err, unix.EAGAIN) {
@@ -158,7 +179,7 @@ func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
 				} else if err != nil {
 					return os.NewSyscallError("recv", err)
 				}
-				m, err := connsync.Open(s.buf[:n])
+				m, err := connsync.Open(message)
 				for e := m.Next(); e != nil; e = m.Next() {
 					if !isKick(e) {
 						entries = connsync.AppendEntry(entries, e)
@@ -182,6 +203,11 @@ func (s *Sync) Read(b []byte) (entries []byte, count int, err error) {
 			return nil, 0, err
 		}
 	}
+}
+
+func (s *Sync) recv(fd int) ([]byte, error) {
+	n, err := nowait.Receive(fd, s.buf[:], 0)
+	return s.buf[:max(n, 0)], err
 }
 
 // Lost is how many messages the kernel had no room for, because nobody has read those before, and

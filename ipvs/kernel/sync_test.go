@@ -44,6 +44,8 @@ func withFirewall(t testing.TB) {
 	}
 }
 
+func openSync() (*Sync, error) { return openSyncOn(nil) }
+
 // openAlone returns a Sync in a namespace where this test is the kernel's daemons.
 func openAlone(t testing.TB) *Sync {
 	t.Helper()

@@ -47,10 +47,14 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
 		if to != "" {
+			if err := d.checkSuspect(in.Name, to); err != nil {
+				return nil, nil, err
+			}
 			if m, err = d.move(in.Name, from.Name, to); err != nil {
 				return nil, nil, d.suggestShared(err, in, o)
 			}
-			m.VIPs = in.VIPs
+			_, handed := All{List: d.List, Orders: orders}.healing(in.Name) // that override outlasts the drain
+			m.VIPs, m.Back = in.VIPs, m.Back && !handed
 		}
 		moves = append(moves, m)
 	}
@@ -71,6 +75,11 @@ func (d All) successor(in node.InstanceStatus, drain node.VIPOrder,
 	backups, why := d.backups(in, drain.Node)
 	if len(backups) == 0 {
 		return "", why, orders
+	}
+	if next := forecast.Line(d.unsuspected(slices.Clone(backups), in.Name), in.Name)[0].Name; len(backups) > 1 {
+		if handed, did := d.handOn(in, next, drain, orders); did {
+			return next, "", handed
+		}
 	}
 	elected, fittest := forecast.ByPriority(backups, in.Name)[0], forecast.Line(backups, in.Name)[0]
 	// An older release would preempt again, and a local drain cannot reach other directors.

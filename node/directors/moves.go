@@ -91,10 +91,15 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 			return nil, nil, refuse("to see what to fix, run clusterctl status",
 				"no other director can take %s from %s%s", in, owner.node, why)
 		}
-		o.Node = forecast.Line(backups, in)[0].Name
+		o.Node = forecast.Line(d.unsuspected(backups, in), in)[0].Name
 	}
 	if err := d.fit(o.Node, owner); err != nil {
 		return nil, nil, err
+	}
+	if o.Replaces == "" { // the cluster's own moves have other evidence
+		if err := d.checkSuspect(in, o.Node); err != nil {
+			return nil, nil, err
+		}
 	}
 	o.Instance, o.Priority = in, 0
 	moves := []Move{}

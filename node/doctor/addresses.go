@@ -48,7 +48,7 @@ func addressChecks() []Check {
 			(*patient).checkLoss},
 		{"mtu",
 			"Whether packets of the interface's full MTU reach the other directors",
-			"pushes and other connections between directors hang, although small packets pass",
+			"clients' connections hang, although small packets pass",
 			(*patient).checkMTU},
 		{"multicast",
 			"Whether the host sends IGMP reports for the VRRP group: net.ipv4.igmp_link_local_mcast_reports",

@@ -113,7 +113,7 @@ func Judge(c Case, f Facts) (r Report) {
 		k.find(&p)
 		r.Looked = append(r.Looked, k.Name)
 	}
-	r.Findings, r.Unseen = p.found, f.Unseen
+	r.Findings, r.Unseen = p.found, append(f.Unseen, p.unprobed()...)
 	r.Sort()
 	return r
 }

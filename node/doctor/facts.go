@@ -98,7 +98,7 @@ type Path struct {
 	Dev     string
 	Answers bool // to a small ping
 	MTU     int  // of the interface here
-	Whole   bool // a packet of that size arrives as well
+	Whole   bool // a packet of that size arrives as well, or small ones are lost too
 	Fits    int  // the largest that was seen to arrive
 	Lost    int  // small ones without an answer, of a hundred
 }
@@ -119,7 +119,11 @@ type Disk struct {
 }
 
 // Tables are the kernel's, with how full they are.
-type Tables struct{ IPVSSize, IPVS, Conntrack, ConntrackMax, Neighbours, NeighboursMax int }
+type Tables struct {
+	IPVSSize, IPVS, Conntrack, ConntrackMax, Neighbours, NeighboursMax int
+	// IPVSSizeNext is IPVSSize after a reboot, or 0 if that is unknown.
+	IPVSSizeNext int `json:",omitempty"`
+}
 
 // Stuck are connections of a real server that got no answer.
 type Stuck struct {

@@ -28,9 +28,10 @@ func abandonedFences(dumps []firewall.Dump) (tables []string) {
 		}
 		for _, item := range ruleset.Nftables {
 			switch s := item.Set; {
-			case s.Family != "inet" || len(s.Elem) == 0 || !name.MatchString(s.Table):
+			case len(s.Elem) == 0 || !name.MatchString(s.Table):
 			case s.Name == "running":
 				beats[s.Table] = true
+			case s.Family != "inet":
 			case strings.HasPrefix(s.Name, "held"), strings.HasPrefix(s.Name, "lost"), strings.HasPrefix(s.Name, "fenced"):
 				tables = append(tables, s.Table)
 			}

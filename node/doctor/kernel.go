@@ -8,6 +8,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/config"
+	"quorate/internal/conntab"
 	"quorate/node"
 )
 
@@ -186,15 +187,19 @@ func (p *patient) checkStuck() {
 
 func (p *patient) checkTables() {
 	t := p.Tables
-	if t.IPVSSize > 0 && t.IPVS > 8*t.IPVSSize {
-		bits := 12
-		for 1<<bits < t.IPVS && bits < 20 {
-			bits++
-		}
-		f := p.add(Warning, fmt.Sprintf("echo options ip_vs conn_tab_bits=%d > /etc/modprobe.d/quorate.conf", bits),
-			"IPVS has %d connections in a hash table of %d buckets", t.IPVS, t.IPVSSize)
-		f.Why, f.Note = "long hash chains slow down the lookup of every packet",
-			"the change takes effect after a reboot"
+	const slow = "long hash chains slow down the lookup of every packet"
+	crowded, outdated := t.IPVS > 8*t.IPVSSize, t.IPVSSizeNext > t.IPVSSize
+	switch {
+	case t.IPVSSize == 0:
+	case outdated && t.IPVS <= 8*t.IPVSSizeNext:
+		f := p.add(map[bool]Harm{true: Warning, false: Remark}[crowded], "",
+			"IPVS is limited to %d hash buckets: the module ip_vs was loaded before conn_tab_bits in modprobe.d gave it %d",
+			t.IPVSSize, t.IPVSSizeNext)
+		f.Why, f.Note = fmt.Sprintf("from about %d connections on, %s", 8*t.IPVSSize, slow),
+			"reboot this director when it owns no VIP. If this remains, rebuild the initramfs, which may load the module"
+	case crowded:
+		f := p.add(Warning, conntab.Advice(t.IPVS), "IPVS has %d connections in a hash table of %d buckets", t.IPVS, t.IPVSSize)
+		f.Why, f.Note = slow, "the change takes effect after a reboot"
 	}
 	if t.ConntrackMax > 0 && t.Conntrack > t.ConntrackMax/10*8 {
 		p.add(Critical, setSysctl(fmt.Sprintf("net.netfilter.nf_conntrack_max=%d", 4*t.ConntrackMax)),

@@ -32,12 +32,14 @@ const (
 type Fault string
 
 // Faults. Power and Cable take the owner off the network. Kill and Hang hit only its processes: its
-// kernel keeps serving until a successor announces the VIP, so no request is lost.
+// kernel keeps serving until a successor announces the VIP, so no request is lost. With Route it keeps
+// sending adverts, but cannot answer the client.
 const (
 	Power Fault = "power"
 	Hang  Fault = "hang"
 	Kill  Fault = "kill"
 	Cable Fault = "cable"
+	Route Fault = "route"
 )
 
 // Options of Run. Out and Examples are required.
@@ -149,8 +151,12 @@ func (o *Options) complete() error {
 	case "":
 		o.Fault = Power
 	case Power, Cable, Kill, Hang:
+	case Route:
+		if o.ECMP || o.shell {
+			return errors.New("--fault route needs a VIP with one owner, so it excludes --ecmp and --shell")
+		}
 	default:
-		return fmt.Errorf("--fault %q: want power, cable, kill or hang", o.Fault)
+		return fmt.Errorf("--fault %q: want power, cable, route, kill or hang", o.Fault)
 	}
 	if o.programs == (lab.Programs{}) {
 		var err error

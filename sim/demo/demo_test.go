@@ -144,7 +144,7 @@ func TestOptions(t *testing.T) {
 		want string
 	}{
 		{Options{Level: "moon"}, `--level "moon": want auto, netns, uml or vip`},
-		{Options{Fault: "flood"}, `--fault "flood": want power, cable, kill or hang`},
+		{Options{Fault: "flood"}, `--fault "flood": want power, cable, route, kill or hang`},
 		{Options{BinDir: t.TempDir(), Examples: files}, "remedy: reinstall quorate"},
 	} {
 		if err := Run(context.Background(), c.o); err == nil || !strings.Contains(err.Error(), c.want) {

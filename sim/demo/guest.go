@@ -18,7 +18,8 @@ import (
 // guestTimeout bounds a guest: boot, the whole show at a guest's speed, halt.
 const guestTimeout = 4 * time.Minute
 
-// ecmpMemoryMB is the memory of a guest that also runs a router and the bgp workers, or a user's programs.
+// ecmpMemoryMB is the memory of a guest that also runs a router and the bgp workers, the tests of
+// an automatic failover, or a user's programs.
 const ecmpMemoryMB = 768
 
 // guestVar tells the program inside a guest what the one outside has decided, as JSON of guest.
@@ -85,7 +86,7 @@ func runGuest(ctx context.Context, o Options, why string, stopIfSlow bool) error
 	}
 	g := guest{Why: why, Keep: o.Keep, Programs: o.programs}
 	job := uml.Job{Argv: append([]string{self}, os.Args[1:]...), Timeout: guestTimeout, Stdout: o.Out}
-	if o.ECMP || o.shell {
+	if o.ECMP || o.shell || o.Fault == Route {
 		job.MemoryMB = ecmpMemoryMB
 	}
 	if o.shell {

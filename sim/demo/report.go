@@ -66,6 +66,8 @@ func (r *report) timeline() []line {
 		add(r.hit, "%s: power lost", r.from)
 	case Hang:
 		add(r.hit, "%s: kill -STOP", r.from)
+	case Route:
+		add(r.hit, "%s: default route deleted", r.from)
 	case Cable:
 		add(r.hit, "%s: cable pulled", r.from)
 	default:

@@ -108,7 +108,11 @@ func show(ctx context.Context, o Options, level Level, why string) (err error) {
 	if err := s.serve(); err != nil {
 		return err
 	}
-	s.say("lab", "%s and %s on %s", names(s.lab.Hosts()[:len(s.lab.Hosts())-1]), clientName, network)
+	if hosts := names(s.lab.Hosts()[:len(s.lab.Hosts())-1]); s.Fault == Route {
+		s.say("lab", "%s on %s, and %s behind the router %s", hosts, network, clientName, gatewayName)
+	} else {
+		s.say("lab", "%s and %s on %s", hosts, clientName, network)
+	}
 	rep, err := s.play(ctx)
 	if level == UML && !outcomeLockIn(s.Keep).takeForGuest() {
 		<-ctx.Done() // the host is already stopping this guest
@@ -212,6 +216,13 @@ func (s *session) build() error {
 	if s.level != VIP {
 		hosts = append(hosts, servers...)
 	}
+	users := slices.Clone(users)
+	if s.Fault == Route {
+		hosts = append(hosts, hostSpec{gatewayName, gatewayAddress + "/24"})
+		for k := range users {
+			users[k] = fmt.Sprintf(remoteUserCIDR, 10+k)
+		}
+	}
 	for _, h := range append(hosts, hostSpec{clientName, users[0]}) {
 		if _, err := s.lab.AddHost(h.name, h.cidr); err != nil {
 			return err
@@ -227,6 +238,11 @@ func (s *session) build() error {
 			return err
 		}
 		s.client.From = append(s.client.From, netip.MustParsePrefix(cidr).Addr())
+	}
+	if s.Fault == Route {
+		if err := s.addRouter(); err != nil {
+			return err
+		}
 	}
 	if s.level == VIP {
 		return nil
@@ -263,6 +279,9 @@ func (s *session) example() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("example: %w", err)
 	}
+	if s.Fault == Route && s.level == VIP {
+		b = append(b, healOn...)
+	}
 	path := filepath.Join(netns.Scratch, name)
 	return path, os.WriteFile(path, b, 0o644)
 }
@@ -280,6 +299,9 @@ func (s *session) hit(name string, fault Fault) error {
 	case Cable:
 		s.say("fault", "pull the cable on %s", name)
 		return h.Link(false)
+	case Route:
+		s.say("fault", "delete the default route on %s, which keeps sending adverts", name)
+		return s.deleteDefaultRoute(name)
 	case Hang:
 		s.say("fault", "kill -STOP every process on %s", name)
 		return h.Kill(syscall.SIGSTOP)

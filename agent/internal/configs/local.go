@@ -10,6 +10,8 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/config/diff"
+	"quorate/internal/hostconf"
 	"quorate/node/host/generations"
 )
 
@@ -50,11 +52,24 @@ func (s *Service) checkLocal(req api.CheckRequest) config.Diagnostics {
 		return nil
 	}
 	name := s.Self.Name()
+	// The next reload merges its edit with the new generation. A refusal would block two directors that both have one.
+	if local.Path == hostconf.SourcePath && s.keepsOwnPart(req) {
+		return nil
+	}
 	return config.Diagnostics{{Severity: config.Error, Code: codeLocal, Pos: config.At(req.Main, 0, 0),
 		Nodes: []string{name}, Message: name + " runs a local configuration that differs from this file",
 		Hint: "on " + name + ", review the local configuration with clusterctl local show. Then either " +
 			"push it with clusterctl local adopt, or drop it with clusterctl local discard. If several " +
 			"directors have local configurations, see docs/pairs.md"}}
+}
+
+// keepsOwnPart reports whether a push means the same for this director as the active generation.
+func (s *Service) keepsOwnPart(req api.CheckRequest) bool {
+	active, _ := s.Self.Gens.Active()
+	own := config.Options{ConfigID: s.Self.Name()}
+	was, found := config.Parse(active.Main, config.Files(active.Files), own)
+	next, more := config.Parse(req.Main, config.Files(req.Files), own)
+	return !found.HasErrors() && !more.HasErrors() && len(diff.Of(was, next)) == 0
 }
 
 func (s *Service) localConfig() (*generations.LocalConfig, error) {

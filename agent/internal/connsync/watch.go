@@ -36,6 +36,9 @@ func (s *Service) Watch(ctx context.Context) {
 			}
 			c.Text = "this director's IPVS table lacks " + some + " of the owner's connections, so they would " +
 				"break in a failover"
+			if !now.Joined { // it may be the owner, or lack nothing yet
+				c.Text = "this director cannot reach the shared connection table, so new connections would break in a failover"
+			}
 			c.Todo = "clusterctl sync status"
 		} else if now.Audit != nil && now.Audit.Lasting > 0 {
 			c.Text = fmt.Sprintf("this director's IPVS table lacks at least %d of the owner's connections even after "+
@@ -65,8 +68,7 @@ func crowdedCondition(maxBuckets, conns int, wasCrowded bool) node.Condition {
 	if maxBuckets > 0 && conns >= perBucket*maxBuckets {
 		c.Text = fmt.Sprintf("IPVS is limited to %d hash buckets, so each packet lookup searches %d or more "+
 			"connections", maxBuckets, crowdedUntil)
-		c.Todo = "add the line \"options ip_vs conn_tab_bits=18\" to /etc/modprobe.d/ip_vs.conf; the " +
-			"setting takes effect after a reboot"
+		c.Todo = conntab.Advice(crowdedFrom*maxBuckets) + "; then reboot this director when it owns no VIP"
 	}
 	return c
 }

@@ -14,6 +14,7 @@ import (
 	"quorate/api/health"
 	"quorate/node/doctor"
 	"quorate/node/host/examine"
+	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
 
@@ -32,7 +33,8 @@ func (s *Service) HandleLocalDoctor(r *http.Request) (any, error) {
 func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
 	status := make(chan *health.Status, 1)
 	go func() { status <- s.Fleet.Status(ctx) }()
-	witness := s.Fleet.Own().Store.Self.Witness && !s.Workers.Has(workers.Checker)
+	onlyVotes := s.Fleet.Own().Store.Self.Witness || statedir.Unfinished(s.Self.Dir).Leaves
+	witness := onlyVotes && !s.Workers.Has(workers.Checker)
 	scripts := make(chan []doctor.Finding, 1)
 	if !witness && s.Fleet.Own().Standalone == "" {
 		go func() { scripts <- s.Scripts(ctx) }()

@@ -144,6 +144,7 @@ const maxListed = 5
 // Describe adds the overrides to a status that already has the store's part.
 func (s *Service) Describe(st *api.NodeStatus) {
 	st.Orders = s.localOverrides().VIPOrders(s.VIPs())
+	s.describeHostFile(st)
 	l := s.Local()
 	if l.Empty() {
 		return
@@ -159,6 +160,13 @@ func (s *Service) Describe(st *api.NodeStatus) {
 	if c.Remark {
 		c.Todo = "when cluster quorum returns, either apply them to all directors with clusterctl local " +
 			"adopt, or drop them with clusterctl local discard"
+	}
+	onlyConfig := len(l.Servers) == 0 && l.Drain == nil && l.Undrain == nil
+	if reload := s.reloadRemedy(); reload != "" && onlyConfig {
+		c.Case, c.Todo = "reloaded", "share them with "+reload
+		if c.Remark {
+			c.Todo = "when cluster quorum returns, " + c.Todo
+		}
 	}
 	st.Local, st.Conditions = &l, append(st.Conditions, c)
 }
@@ -219,7 +227,7 @@ func (s *Service) HandleAdopt(r *http.Request) (any, error) {
 		shared := *o
 		shared.By, shared.Time, shared.Local = by, s.Self.Now().UTC(), false
 		if _, err = s.move(ctx, st, api.MoveRequest{Node: o.Node, Undo: l.Drain == nil, Force: true}, shared); err == nil {
-			_, err = s.saveVIPs(ctx, st, false)
+			_, err = s.saveVIPs(ctx, st)
 		}
 		if err != nil {
 			return nil, err

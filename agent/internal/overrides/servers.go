@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"quorate/agent/fleet"
 	"quorate/agent/internal/auth"
@@ -41,17 +43,29 @@ type Service struct {
 
 	savingServers, savingVIPs sync.Mutex // held from reading the store until the copy is on disk
 
+	keepingVIPs   sync.Mutex                // held while that copy is written
+	vipsChangedAt atomic.Pointer[time.Time] // see settleTime
+	storing       atomic.Bool               // see StoreAutomatic
+
 	editing sync.Mutex // serialises changes of local, and guards unsent
 	unsent  bool       // a worker has not been notified of the last change
 
 	configuring sync.Mutex // serialises changes of the local configuration, and guards compared
 	compared    progress
 
+	watchingFile sync.Mutex // guards file
+	file         hostFile
+
 	// These values are replaced on change, because statuses share them.
-	mu     sync.Mutex
-	vips   []node.VIPOrder // the cluster's VIP overrides, as saved
-	local  generations.LocalOverrides
-	config *api.LocalConfig // nil without a local configuration
+	mu   sync.Mutex
+	vips []node.VIPOrder // the cluster's VIP overrides, as saved
+	// unstored are this director's automatic failovers that are in force, but were not read back from the store yet.
+	unstored []node.VIPOrder
+	local    generations.LocalOverrides
+	config   *api.LocalConfig // nil without a local configuration
+	edited   *node.Condition  // see watchHostFile
+	// converted says that this director has a keepalived.conf of its own.
+	converted bool
 }
 
 // HandleServer stores an override for a real server. It applies until the next one

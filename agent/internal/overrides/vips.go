@@ -22,6 +22,9 @@ import (
 	"quorate/node/directors"
 )
 
+// maxReason is the longest reason that the store accepts for an override.
+const maxReason = 200
+
 // HandleMove drains a director, fails an instance over, or undoes either. VRRP still elects the
 // owner; the override only changes the priorities.
 func (s *Service) HandleMove(r *http.Request, req api.MoveRequest) (any, error) {
@@ -30,7 +33,7 @@ func (s *Service) HandleMove(r *http.Request, req api.MoveRequest) (any, error) 
 		return nil, api.Errorf(api.CodeUsage,
 			"invalid drain or failover request: the target is missing, or the duration is negative")
 	}
-	o := node.VIPOrder{Node: req.Node, By: s.Auth.Author(r, req.By), Why: api.OneLine(req.Why, 200),
+	o := node.VIPOrder{Node: req.Node, By: s.Auth.Author(r, req.By), Why: api.OneLine(req.Why, maxReason),
 		Time: s.Self.Now().UTC(), Local: req.Local}
 	if req.For > 0 {
 		o.Until = o.Time.Add(req.For)
@@ -75,10 +78,13 @@ func (s *Service) HandleMove(r *http.Request, req api.MoveRequest) (any, error) 
 func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveRequest,
 	o node.VIPOrder) (answer api.MoveAnswer, err error) {
 	all := s.directors(ctx)
-	for {
+	for began := time.Now(); ; {
 		list, rev, err := Read[node.VIPOrder](ctx, st, cluster.KeyVIPOrders)
 		if err != nil && !errors.Is(err, errInvalid) {
 			return answer, explainNoQuorum(err, req, all)
+		}
+		if lacksAutomatic(list, all) && time.Since(began) < storedWithin && pulse.Sleep(ctx, 200*time.Millisecond) {
+			continue
 		}
 		all.Orders = list
 		next, moves, err := plan(all, req, o)
@@ -194,14 +200,19 @@ func (s *Service) directors(ctx context.Context) (d directors.All) {
 				d.Found[a] = r.Reached
 			}
 		}
-		x := directors.One{Name: r.Member.Name, Unreached: r.Status == nil, Local: servesLocal(r.Status),
-			BGP: r.Status.Routing(), DrainedLocally: r.Status != nil && r.Status.Local != nil && r.Status.Local.Drain != nil}
-		if r.Status != nil && r.Status.Electing() {
-			x.Instances, x.Trackers = r.Status.Instances, r.Status.Trackers
-		}
-		d.List = append(d.List, x)
+		d.List = append(d.List, Director(r.Member.Name, r.Status))
 	}
 	return d
+}
+
+// Director returns what planning a move needs of a member's status, which is nil if it has not answered.
+func Director(name string, st *api.NodeStatus) directors.One {
+	x := directors.One{Name: name, Unreached: st == nil, Local: servesLocal(st), BGP: st.Routing(),
+		DrainedLocally: st != nil && st.Local != nil && st.Local.Drain != nil}
+	if st != nil && st.Electing() {
+		x.Instances, x.Trackers = st.Instances, st.Trackers
+	}
+	return x
 }
 
 // evacuateTimeout is enough for a takeover with an advert_int of a few seconds.
@@ -256,21 +267,14 @@ func (s *Service) EndEvacuation(ctx context.Context, st cluster.Store, name stri
 // FollowVIPs copies the VIP overrides to disk until ctx ends. It polls while an override can end
 // automatically, and on the leader while there is any, because its director may leave the cluster.
 func (s *Service) FollowVIPs(ctx context.Context, st cluster.Store) {
-	began := time.Now()
-	save := func(ctx context.Context, st cluster.Store) (bool, error) {
-		changed, err := s.saveVIPs(ctx, st, time.Since(began) > settleTime)
-		if changed {
-			began = time.Now()
-		}
-		return changed, err
-	}
+	s.vipsChangedAt.Store(new(time.Now()))
 	poll := func() bool {
 		now := st.Status()
 		return slices.ContainsFunc(s.VIPs(), func(o node.VIPOrder) bool {
 			return now.Leader == now.Self.ID || !o.Drains() || !o.Until.IsZero()
 		})
 	}
-	s.Workers.Follow(ctx, st, workers.Mirror{Key: cluster.KeyVIPOrders, Worker: workers.VRRP, Save: save,
+	s.Workers.Follow(ctx, st, workers.Mirror{Key: cluster.KeyVIPOrders, Worker: workers.VRRP, Save: s.saveVIPs,
 		Poll: poll})
 }
 
@@ -278,33 +282,46 @@ func (s *Service) FollowVIPs(ctx context.Context, st cluster.Store) {
 const settleTime = 7 * time.Second
 
 // saveVIPs deletes the overrides that have ended and copies the rest to disk. Without quorum the
-// saved ones stay until they expire. settled means that the vrrp worker's report reflects the saved
-// overrides.
-func (s *Service) saveVIPs(ctx context.Context, st cluster.Store,
-	settled bool) (changed bool, err error) {
+// saved ones stay until they expire.
+func (s *Service) saveVIPs(ctx context.Context, st cluster.Store) (changed bool, err error) {
 	s.savingVIPs.Lock()
 	defer s.savingVIPs.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, localstore.SyncTimeout)
 	defer cancel()
+	ended := func(o node.VIPOrder) bool { return s.hasEnded(o, st) }
 	list, rev, err := Read[node.VIPOrder](ctx, st, cluster.KeyVIPOrders)
-	if err != nil {
-		list = s.VIPs()
-	} else if rest := slices.DeleteFunc(slices.Clone(list),
-		func(o node.VIPOrder) bool { return s.hasEnded(o, st, settled) }); len(rest) < len(list) {
-		_, terr := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyVIPOrders, rev, rest))
-		if err = terr; err == nil {
-			list = rest // if another member was faster, its write triggers the next call
+	read := err == nil
+	if read {
+		s.forgetUnstored(func(o node.VIPOrder) bool { return displaces(list, o) || ended(o) })
+		rest := withUnstored(slices.DeleteFunc(slices.Clone(list), ended), s.unstoredVIPs())
+		if !slices.EqualFunc(rest, list, node.VIPOrder.Same) {
+			if _, err = st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyVIPOrders, rev, rest)); err == nil {
+				list = rest // if another member was faster, its write triggers the next call
+			}
 		}
 	}
-	list = slices.DeleteFunc(slices.Clone(list), s.expired)
-	changed, serr := s.Self.Gens.SaveVIPOrders(list)
-	if serr != nil {
-		s.Self.Log.Error("cannot save the administrative overrides for VIPs; retrying", "error", serr)
+	changed, serr := s.keepVIPs(list, read)
+	return changed, errors.Join(err, serr)
+}
+
+// keepVIPs saves a list of overrides or, unless it is known, the present one. It adds this director's unstored ones.
+func (s *Service) keepVIPs(list []node.VIPOrder, known bool) (changed bool, err error) {
+	s.keepingVIPs.Lock()
+	defer s.keepingVIPs.Unlock()
+	if !known {
+		list = s.VIPs()
+	}
+	list = slices.DeleteFunc(slices.Clone(withUnstored(list, s.unstoredVIPs())), s.expired)
+	if changed, err = s.Self.Gens.SaveVIPOrders(list); err != nil {
+		s.Self.Log.Error("cannot save the administrative overrides for VIPs; retrying", "error", err)
+	}
+	if changed {
+		s.vipsChangedAt.Store(new(time.Now()))
 	}
 	s.mu.Lock()
 	s.vips = list
 	s.mu.Unlock()
-	return changed && serr == nil, errors.Join(err, serr)
+	return changed && err == nil, err
 }
 
 func (s *Service) expired(o node.VIPOrder) bool {
@@ -314,13 +331,16 @@ func (s *Service) expired(o node.VIPOrder) bool {
 // hasEnded reports whether this member should delete o from the store. A director deletes its own
 // failover once it has lost the instance. The leader deletes overrides that have expired or whose
 // director has left.
-func (s *Service) hasEnded(o node.VIPOrder, st cluster.Store, settled bool) bool {
+func (s *Service) hasEnded(o node.VIPOrder, st cluster.Store) bool {
 	now := st.Status()
 	if now.Leader == now.Self.ID &&
 		(s.expired(o) || !s.Self.HasMember(o.Node) && (!o.Drains() || wasRemoved(st, o.Node))) {
 		return true
 	}
-	if o.Node != now.Self.Name || o.Drains() || !settled || !slices.ContainsFunc(s.VIPs(), o.Same) {
+	saved := slices.ContainsFunc(s.VIPs(), o.Same) // before the time is read, which keepVIPs sets first
+	changedAt := s.vipsChangedAt.Load()
+	settled := saved && changedAt != nil && time.Since(*changedAt) > settleTime
+	if o.Node != now.Self.Name || o.Drains() || !settled {
 		return false
 	}
 	instances, alive := s.Workers.Instances(workers.VRRP)

@@ -61,6 +61,7 @@ func (s *Service) Watch(ctx context.Context) {
 			s.Self.Log.Debug("cannot update the local overrides; retrying", "error", err)
 		}
 		s.SettleConfig()
+		s.watchHostFile(false)
 		if !pulse.Sleep(ctx, time.Until(next)) {
 			return
 		}

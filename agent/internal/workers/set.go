@@ -159,7 +159,9 @@ func (s *Set) Observe(name string, m supervisor.Message) Update {
 		e.Node = cmp.Or(e.Node, s.self.Name())
 		s.countRepair(e)
 		if e.Event == node.EventConfigApplied && !e.First && e.Generation > 0 {
-			if g, err := s.self.Gens.Head(e.Generation); err == nil {
+			if local, _ := s.self.Gens.LocalConfig(); local != nil {
+				e.Facts.Case = node.CaseLocal
+			} else if g, err := s.self.Gens.Head(e.Generation); err == nil {
 				e.Facts.Restores = rollout.Restores(g)
 			}
 		}
@@ -284,6 +286,7 @@ func (s *Set) Describe(st *api.NodeStatus) {
 		st.Instances = append(st.Instances, w.report.Instances...)
 		if w.name == Checker {
 			st.Services, st.Counts, st.BGP = w.report.Services, w.report.Counts, w.report.BGP
+			st.Probes = w.report.Probes
 		}
 		st.Conditions = append(st.Conditions, w.report.Conditions...)
 		st.Heard = append(st.Heard, w.report.Heard...)

@@ -188,7 +188,7 @@ var advice = []string{
 	"first-address", "bgp-connections", "bgp-untracked",
 	"include-no-match", "interface-without-address", "mixed-families", "no-check", "no-check-source",
 	"no-effect", "no-effect-yet", "nopreempt-weight", "own-address", "quorum-without-sorry",
-	"readable-secret", "same-destination", "script-stops-keepalived",
+	"readable-secret", "same-destination", "script-stops-keepalived", "no-init-script", "version-dependent",
 	"server-is-service", "server-is-vip", "short-advert-int", "short-check-timer", "surplus-words", "unsafe-argument",
 	"weight-too-large", "weight-too-small",
 	"mixed-line-ends", CodeComment, CodeEmpty, CodeInvisible, CodeLookalike, CodeNotUTF8, CodeQuotes, CodeSemicolon,
@@ -214,7 +214,7 @@ func (ds Diagnostics) RejectNew() {
 // director may have that instance, so the severity depends on what is known about the others.
 func NamesUnknownInstance(d Diagnostic) bool {
 	return d.Code == "unknown-instance" &&
-		lex.HasField("takeover without_quorum fence dead_interval announce", d.Keyword)
+		lex.HasField("takeover without_quorum fence dead_interval heal announce", d.Keyword)
 }
 
 // Alike assumes that all directors read the same configuration, which turns warnings about unknown

@@ -127,6 +127,7 @@ type token struct {
 	from     []origin // the first one gives the layout; empty if the originals lack the token
 	changed  bool     // its text differs from the original
 	opens    bool     // it is the { of the previous token
+	variant  bool     // it is another director's version of the previous token
 	whole    bool     // it is the finished lines of a service, and its findings have positions in them
 	findings []diag.Diagnostic
 }
@@ -138,6 +139,7 @@ type lineWriter struct {
 	lines    int
 	indents  []string // of the last token at each depth
 	findings []diag.Diagnostic
+	written  map[string]bool // the comments above the current setting
 }
 
 // writeTokens returns the text of the file called name, and the tokens' findings with their
@@ -161,6 +163,7 @@ func writeTokens(name string, tokens []*token, originals []*original) (string, [
 	for len(tokens) > 0 {
 		tokens = tokens[w.next(tokens):]
 	}
+	w.written = nil
 	w.comments(below)
 	return w.b.String(), w.findings
 }
@@ -187,6 +190,9 @@ func unchanged(tokens []*token) int {
 // next writes one line, with the comments above it, and returns the number of tokens on that line.
 func (w *lineWriter) next(tokens []*token) int {
 	t := tokens[0]
+	if !t.variant {
+		w.written = nil
+	}
 	if t.whole {
 		w.service(t)
 		return 1
@@ -286,7 +292,10 @@ func (w *lineWriter) comments(lists [][]string) {
 	if len(lists) == 0 {
 		return
 	}
-	written := map[string]bool{}
+	if w.written == nil {
+		w.written = map[string]bool{}
+	}
+	written := w.written
 	for _, list := range lists {
 		list = slices.DeleteFunc(list, func(c string) bool { return written[strings.Trim(c, lex.Blanks)] })
 		for _, c := range list {

@@ -292,7 +292,8 @@ func align(blocks []version) (settings [][]version) {
 	}
 	var head slot
 	index := map[string]*slot{}
-	for _, b := range blocks {
+	lead := max(0, slices.IndexFunc(blocks, func(b version) bool { return b.leads }))
+	for _, b := range slices.Concat(blocks[lead:], blocks[:lead]) { // the first one gives the order
 		seen := map[string]int{}
 		after := &head
 		for _, t := range b.children {
@@ -314,6 +315,7 @@ func align(blocks []version) (settings [][]version) {
 		}
 	}
 	for sl := head.next; sl != nil; sl = sl.next {
+		slices.SortFunc(sl.at, func(a, b version) int { return a.director - b.director })
 		settings = append(settings, sl.at)
 	}
 	return settings
@@ -346,6 +348,7 @@ func (m *merger) slot(have []version, here, depth int) {
 		var same []version
 		same, rest = cutEquivalent(rest)
 		m.statement(same, depth)
+		m.tokens[len(m.tokens)-1].variant = variants > 0
 		if first.kw == "unicast_src_ip" && len(same) > 1 {
 			m.reportSharedSource(m.names(same))
 		}

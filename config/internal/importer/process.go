@@ -30,6 +30,8 @@ type node struct {
 	replaced  bool   // keepalived uses a part of the line, which follows the comment
 	hint      string // how to fix the line, if it is ignored
 
+	leads bool // an edit has reordered this block, and the other directors follow
+
 	note string // follows ignored: how an unknown block shifts the braces
 
 	folded string // the whole text of a service, which then has no text and no children; see fold.go

@@ -54,7 +54,8 @@ var Features = []*Feature{
 		Why: "the processes are always named 'clusterd', 'clusterd: vrrp', 'clusterd: checker' and " +
 			"'clusterd: cluster'"},
 	{Name: "run-dir", Never: true,
-		Why: "to run a second clusterd on one host, give it a separate directory with --run-dir"},
+		Why: "it changes the PID files only under the name keepalived; to run a second clusterd on one host, give it " +
+			"a separate directory with --run-dir"},
 	{Name: "stop-time", Never: true, Why: "clusterd always gives its child processes 5 seconds to stop"},
 	{Name: "symlink-paths", Never: true, Why: "quorate always keeps symbolic links in a script's path; it " +
 		"resolves them only for its security checks"},

@@ -167,6 +167,7 @@ var extensions = map[string][2]string{
 	"without_quorum":  {"one hold release vrrp", "vrrp"},
 	"peer":            {"ip", "none"},
 	"fence":           {"one on off", "on"},
+	"heal":            {"one on off", "on with automatic fast takeover"},
 	"path_checks":     {"bool", "on"},
 	"sign_adverts":    {"bool", "off"},
 	"mail":            {"one each once", "once"},

@@ -60,7 +60,7 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 	defaultRoutes(&f)
 	modules(&f, doctor.Modules(c.Config))
 	firewalls(ctx, &f)
-	f.Listening = listening()
+	f.Listening = Listening()
 	f.Vendor = vendor()
 	if len(c.Serves) > 0 {
 		return f
@@ -328,7 +328,7 @@ func tables(f *doctor.Facts) {
 	t.ConntrackMax = number("/proc/sys/net/netfilter/nf_conntrack_max")
 	t.Neighbours = max(0, lines("/proc/thread-self/net/arp")-1)
 	t.NeighboursMax = number("/proc/sys/net/ipv4/neigh/default/gc_thresh3")
-	t.IPVSSize = conntab.MaxBuckets(os.DirFS("/"))
+	t.IPVSSize, t.IPVSSizeNext = conntab.MaxBuckets(os.DirFS("/")), conntab.NextBuckets(os.DirFS("/"))
 	file, err := os.Open("/proc/thread-self/net/ip_vs")
 	if err != nil {
 		return
@@ -386,15 +386,20 @@ func stuck(ctx context.Context, f *doctor.Facts, c *config.Config, sample int) {
 	slices.SortFunc(f.Stuck, func(a, b doctor.Stuck) int { return a.Server.Compare(b.Server) })
 }
 
-// listening are the TCP sockets that take connections.
-func listening() []netip.AddrPort {
+// Listening returns the TCP sockets that take connections.
+func Listening() []netip.AddrPort {
 	out := []netip.AddrPort{}
 	for _, file := range []string{"tcp", "tcp6"} {
-		b, _ := os.ReadFile("/proc/thread-self/net/" + file)
-		for line := range strings.Lines(string(b)) {
-			w := strings.Fields(line)
+		f, err := os.Open("/proc/thread-self/net/" + file)
+		if err != nil {
+			continue
+		}
+		defer func() { _ = f.Close() }()
+		lines := bufio.NewScanner(f)
+		for lines.Scan(); lines.Scan(); { // after the heading
+			w := strings.Fields(lines.Text())
 			if len(w) < 4 || w[3] != "0A" {
-				continue
+				break // the kernel lists the listeners first, and the rest can be huge
 			}
 			if a, err := hexAddrPort(w[1]); err == nil && !slices.Contains(out, a) {
 				out = append(out, a)

@@ -59,8 +59,11 @@ func try(ctx context.Context, p *doctor.Path) {
 	if n := answers(100, many); ctx.Err() == nil {
 		p.Lost = 100 * (many - n) / many
 	}
-	if p.Whole = ping(min(p.MTU, 65000)); p.Whole {
-		return
+	// On a starved host any reply can be late. The MTU is at fault only if small packets pass between the large ones.
+	for range pings {
+		if p.Whole = answers(min(p.MTU, 65000), 1) > 0 || answers(100, 2) == 0; p.Whole {
+			return
+		}
 	}
 	for _, size := range sizes {
 		if size < p.MTU && ctx.Err() == nil && ping(size) {

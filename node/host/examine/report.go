@@ -13,6 +13,7 @@ import (
 	"quorate/node/doctor"
 	"quorate/node/host/generations"
 	"quorate/node/host/judge"
+	"quorate/node/host/proc"
 	"quorate/node/host/rtnetlink"
 	"quorate/node/host/statedir"
 	"quorate/node/host/stopscan"
@@ -72,8 +73,8 @@ func lacking(cfg *config.Config, gens *generations.Dir, name string) (out []doct
 	if gens != nil {
 		found = append(judge.Networks(cfg, have, name), judge.Lacking(judge.ErrandsOf(cfg), gens.Policy, name)...)
 	}
-	// doctor may run outside the daemon, which then tells by its note that it is called keepalived.
-	stopWorks := judge.StopWorks(gens) || gens == nil && len(dropin.List(dropin.RunRoot)) > 0
+	// doctor may run outside the daemon, which may be called keepalived, or be the real one.
+	stopWorks := judge.StopWorks(gens) || gens == nil && len(dropin.List(dropin.RunRoot))+len(proc.Keepaliveds(0)) > 0
 	for _, d := range found {
 		if d.Severity == config.Info || d.Code == judge.CodeNoSecurity || d.Code == stopscan.Code && stopWorks ||
 			slices.ContainsFunc(out, func(f doctor.Finding) bool { return f.Found == d.Message }) {

@@ -17,11 +17,7 @@ const CodeForbidden = "policy"
 
 // Forbidden finds what the workers of this host would refuse to run, to write or to read.
 func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagnostics) {
-	p.Refresh()
-	add := func(pos config.Pos, keyword string, err error) {
-		if err == nil {
-			return
-		}
+	refusals(e, p, func(pos config.Pos, keyword string, err error) {
 		d := config.Diagnostic{Severity: config.Error, Code: CodeForbidden, Pos: pos, Keyword: keyword,
 			Message: fmt.Sprintf("on %s: %v", node, err), Hint: "fix this error on " + node}
 		var f *scriptpolicy.Forbidden
@@ -40,6 +36,28 @@ func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagn
 			}
 		}
 		out = append(out, d)
+	})
+	return out
+}
+
+// MissingRules returns the policy lines that would allow what Forbidden finds, as far as there are safe ones.
+func MissingRules(e Errands, p *scriptpolicy.Policy) (lines []string) {
+	seen := map[string]bool{"": true}
+	refusals(e, p, func(_ config.Pos, _ string, err error) {
+		if f := (*scriptpolicy.Forbidden)(nil); errors.As(err, &f) && !seen[f.Line] {
+			seen[f.Line], lines = true, append(lines, f.Line)
+		}
+	})
+	return lines
+}
+
+// refusals calls refuse for each line of the configuration that the policy forbids.
+func refusals(e Errands, p *scriptpolicy.Policy, refuse func(pos config.Pos, keyword string, err error)) {
+	p.Refresh()
+	add := func(pos config.Pos, keyword string, err error) {
+		if err != nil {
+			refuse(pos, keyword, err)
+		}
 	}
 	id := spawn.IdentityOf(e.Global)
 	for _, c := range e.Programs {
@@ -78,7 +96,6 @@ func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagn
 			add(f.Pos, "SSL", p.Reads(f.V))
 		}
 	}
-	return out
 }
 
 // SNMPSocket keeps a pushed file from having root speak with whom it names: where there is a

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -22,23 +23,40 @@ func StopWorks(gens *generations.Dir) bool {
 	return dropin.Follows(stateDir) != "" || statedir.Unfinished(stateDir).WillFollow
 }
 
-// Stops finds the tracked scripts that stop keepalived. It leaves out those that the policy forbids: they never
+// Stops finds the scripts that stop keepalived. It leaves out those that the policy forbids: they never
 // run, and their contents are not for the pusher to know. p is nil without a cluster.
 func Stops(e Errands, p *scriptpolicy.Policy) []stopscan.Stop {
-	return slices.DeleteFunc(stopscan.Find(e.Tracked, stopscan.Here), func(s stopscan.Stop) bool {
+	found := stopscan.Find(stopscan.Scripts(e.Tracked, e.Programs), stopscan.Here)
+	return slices.DeleteFunc(found, func(s stopscan.Stop) bool {
 		only := Errands{Global: e.Global, Programs: []config.Program{{Command: s.Script.Command}}}
+		if at := slices.IndexFunc(e.Programs, func(c config.Program) bool { return c.Pos == s.Script.Command.Pos }); at >= 0 {
+			only.Programs[0] = e.Programs[at] // with the arguments that are appended
+		}
 		return p != nil && slices.ContainsFunc(Forbidden(only, p, AnyDirector),
 			func(d config.Diagnostic) bool { return d.Pos == s.Script.Command.Pos })
 	})
 }
 
-// stops returns Stops as warnings. The caller drops them if StopWorks for a member.
-func stops(e Errands, p *scriptpolicy.Policy) (out config.Diagnostics) {
-	if StopWorks(nil) {
-		return nil
+// initScript is where the distributions' packages have it. The removal of Debian's makes it non-executable.
+const initScript = "/etc/init.d/keepalived"
+
+// StopWarning returns the warning for a Stop, given the result of StopWorks. ok is false if the command works.
+func StopWarning(s stopscan.Stop, works bool) (d config.Diagnostic, ok bool) {
+	d = s.Diagnostic()
+	if st, err := os.Stat(initScript); s.Program == stopscan.InitScript && (err != nil || st.Mode()&0o111 == 0) {
+		d.Code = "no-init-script"
+		d.Message += "; " + initScript + " is missing or not executable"
+		return d, true
 	}
+	return d, !works
+}
+
+// stops returns Stops as warnings. The caller drops those with stopscan.Code if StopWorks for a member.
+func stops(e Errands, p *scriptpolicy.Policy) (out config.Diagnostics) {
 	for _, s := range Stops(e, p) {
-		out = append(out, s.Diagnostic())
+		if d, ok := StopWarning(s, StopWorks(nil)); ok {
+			out = append(out, d)
+		}
 	}
 	return out
 }

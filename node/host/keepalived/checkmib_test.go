@@ -86,3 +86,10 @@ func TestCheckTraps(t *testing.T) {
 		}
 	}
 }
+
+func TestStopTrapHasStateShutdown(t *testing.T) {
+	trap := VRRPTrap(&config.Config{}, node.Entry{Event: node.EventVRRPStop, Instance: "VI", From: "MASTER", To: "INIT"})
+	if got := trap.Vars[1].Number; got != 5 {
+		t.Errorf("the state is %d", got)
+	}
+}

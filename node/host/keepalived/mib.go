@@ -162,7 +162,12 @@ func groupState(name string, list []node.Detail) string {
 func VRRPTrap(c *config.Config, e node.Entry) agentx.Trap {
 	var t table
 	var trap agentx.OID
-	switch state := stateNumber(e.To); {
+	state := stateNumber(e.To)
+	if e.To == "INIT" { // only a stop leads there
+		const shutdown = 5
+		state = shutdown
+	}
+	switch {
 	case e.From == "" || e.Event.Subject() != "vrrp":
 		return agentx.Trap{}
 	case e.Event == node.EventVRRPGroup:

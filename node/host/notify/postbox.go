@@ -223,7 +223,12 @@ func (t Postbox) compose(m Mail) ([]byte, error) {
 	if msg.To(t.to...) != nil {
 		msg.SetGenHeader("To", strings.Join(t.to, ", "))
 	}
-	msg.Subject(m.Subject)
+	if unusual := func(r rune) bool { return r < ' ' || r > '~' }; len(m.Subject) < maxLine-len("Subject: ") &&
+		!strings.ContainsFunc(m.Subject, unusual) && !strings.Contains(m.Subject, "=?") {
+		msg.SetGenHeaderPreformatted(mail.HeaderSubject, m.Subject) // unfolded, for filters that read one line
+	} else {
+		msg.Subject(m.Subject)
+	}
 	msg.SetDateWithValue(m.Time)
 	msg.SetGenHeader(mail.HeaderXMailer, m.Program)
 	msg.SetBodyString(mail.TypeTextPlain, strings.ReplaceAll(m.Text, "\n", "\r\n"),

@@ -175,11 +175,20 @@ func (s *Scripts) trackOnce(ctx context.Context, a node.RunScript, id spawn.Iden
 	if p.Wait(a.Timeout, ctx.Done()) {
 		s.stray(a.Command, p)
 		r.ExitCode, r.Detail = p.Outcome()
+		if r.ExitCode < 0 { // systemd stops a service by signalling all of its processes: that is no FAULT
+			select {
+			case <-ctx.Done():
+			case <-time.After(stopArrives):
+			}
+		}
 	} else {
 		r.Detail = fmt.Sprintf("timed out after %v", a.Timeout)
 	}
 	return r
 }
+
+// stopArrives is how long after a script's SIGTERM the daemon's own may take effect.
+const stopArrives = 250 * time.Millisecond
 
 // strays are the latest process groups that runs of a program have left behind.
 type strays struct {

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"quorate/internal/dropin"
 )
 
 // Keepalived is a running keepalived, or a clusterd that was started under that name.
@@ -53,6 +55,14 @@ func Keepaliveds(own int) (found []Keepalived) {
 	return found
 }
 
+// KeepalivedOf returns the daemon with that parent process, in whichever network namespace its workers run. It
+// takes the process for a keepalived or a clusterd without checking.
+func KeepalivedOf(pid int) (k Keepalived, running bool) {
+	k.PID = pid
+	k.readCommandLine()
+	return k, Args(pid)[0] != ""
+}
+
 // Within reports whether each of the programs is a process of one of the daemons.
 func (o Others) Within(daemons []Keepalived) bool {
 	known := map[string]bool{}
@@ -79,10 +89,11 @@ func (k *Keepalived) readCommandLine() {
 	k.File, k.ConfigID = fileAndID(Args(k.PID))
 	switch {
 	case k.File == "":
-		k.File = "/etc/keepalived/keepalived.conf"
-		if _, err := os.Stat(k.Root() + k.File); err != nil {
-			k.File = "/usr/local" + k.File // of a build from source
+		program, _ := os.Readlink(procPath(k.PID, "exe"))
+		if filepath.Base(program) != keepalived { // hidden, or clusterd behind a link
+			program = Args(k.PID)[0]
 		}
+		k.File = dropin.DefaultFile(k.Root(), program)
 	case !filepath.IsAbs(k.File):
 		dir, _ := os.Readlink(procPath(k.PID, "cwd"))
 		k.File = filepath.Join("/", dir, k.File)

@@ -53,8 +53,8 @@ func FindOthers() Others {
 			continue
 		}
 		if isSpeaker(d.Name()) || holdsAny(d.Name(), sockets) {
-			name, _ := os.ReadFile(filepath.Join("/proc", d.Name(), "comm"))
-			found = append(found, fmt.Sprintf("%s (pid %s)", strings.TrimSpace(string(name)), d.Name()))
+			name, _ := processOf(d.Name())
+			found = append(found, fmt.Sprintf("%s (pid %s)", name, d.Name()))
 		}
 	}
 	if len(found) == 0 {
@@ -168,8 +168,25 @@ func processOf(pid string) (name, parent string) {
 	if f := strings.Fields(rest[at+1:]); len(f) > 1 {
 		parent = f[1]
 	}
-	if name = rest[:at]; isImpostor(pid, name) {
+	const kernelThreads = "2" // their parent
+	if name = rest[:at]; !strings.HasPrefix(name, keepalived) && parent != kernelThreads && isRenamed(pid) {
+		name = keepalived
+	}
+	if isImpostor(pid, name) {
 		return "", parent
 	}
 	return name, parent
+}
+
+// isRenamed reports whether a process was started as keepalived. process_name does not change the command line.
+func isRenamed(pid string) bool {
+	f, err := os.Open(filepath.Join("/proc", pid, "cmdline"))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	head := make([]byte, 256)
+	n, _ := f.Read(head)
+	program, _, _ := strings.Cut(string(head[:n]), "\x00")
+	return filepath.Base(program) == keepalived
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -20,18 +21,25 @@ const (
 	maxExpanded = 1 << 20 // bytes that come from variables
 )
 
+// maxScripts limits the commands of a configuration, in which every real server may have its own.
+const maxScripts = 1000
+
 // Code is the diagnostic code of a Stop.
 const Code = "script-stops-keepalived"
 
 // Remedy says what to do about a Stop.
-const Remedy = "make the script exit with a non-zero status instead (without a weight, that releases the VIPs), " +
-	"or install the package quorate-keepalived and start keepalived.service"
+const Remedy = failInstead + ", or install the package quorate-keepalived and start keepalived.service"
 
-// Stop is a command of a vrrp_script that stops keepalived.
+const failInstead = "make the script exit with a non-zero status instead (without a weight, that releases the VIPs)"
+
+// InitScript is the Program of a Stop that runs keepalived's init script.
+const InitScript = "its init script"
+
+// Stop is a command that stops keepalived.
 type Stop struct {
-	Script  *config.Script
-	At      config.Pos // in a script file, or in the configuration if the command is there
-	Program string     // such as systemctl; the arguments may be secret
+	Script  *config.Script // without a Name for a notify script or a MISC_CHECK
+	At      config.Pos     // in a script file, or in the configuration if the command is there
+	Program string         // such as systemctl; the arguments may be secret
 }
 
 // Text says what is wrong, without the name of the vrrp_script.
@@ -42,8 +50,29 @@ func (s Stop) Text() string {
 
 // Diagnostic returns the warning for the script line of the configuration.
 func (s Stop) Diagnostic() config.Diagnostic {
-	return config.Diagnostic{Severity: config.Warning, Code: Code, Pos: s.Script.Command.Pos, Keyword: "vrrp_script",
-		Message: "vrrp_script " + s.Script.Name + ": " + s.Text(), Hint: Remedy}
+	d := config.Diagnostic{Severity: config.Warning, Code: Code, Pos: s.Script.Command.Pos, Message: s.Text(), Hint: Remedy}
+	if s.Script.Name != "" {
+		d.Keyword, d.Message = "vrrp_script", "vrrp_script "+s.Script.Name+": "+d.Message
+	} else {
+		d.Hint = "install the package quorate-keepalived and start keepalived.service, or track a vrrp_script that " +
+			"fails in this case"
+	}
+	if s.Program == InitScript {
+		d.Hint = `write "systemctl stop keepalived" instead, which works with the package quorate-keepalived. ` +
+			"Without that package, " + failInstead
+	}
+	return d
+}
+
+// Scripts returns all that Find must search: the tracked vrrp_script blocks, and the programs of other keywords.
+func Scripts(tracked []*config.Script, programs []config.Program) []*config.Script {
+	all := slices.Clone(tracked)
+	for _, p := range programs {
+		if p.Block != "vrrp_script" && len(all) < maxScripts {
+			all = append(all, &config.Script{Command: p.Command})
+		}
+	}
+	return all
 }
 
 // Locate returns the local path of a director's file, or "" if there is no copy of it.
@@ -81,7 +110,7 @@ func (s *search) command(words []string, input string, at config.Pos, depth int)
 	if stops(words, input) {
 		s.at, s.program = at, path.Base(words[0])
 		if s.program == "keepalived" {
-			s.program = "its init script"
+			s.program = InitScript
 		}
 		return true
 	}

@@ -100,7 +100,9 @@ func OpenConn(f *os.File) (*Conn, error) {
 // Send hands one message to the kernel and never waits: with no room it fails with ErrFull and
 // counts.
 func (c *Conn) Send(m Message) error {
-	b, err := c.encode(m)
+	buffer, _ := packets.Get().(*[]byte)
+	defer packets.Put(buffer)
+	b, err := c.encode(buffer, m)
 	if err != nil {
 		return fmt.Errorf("encode %s message: %w", m.Kind, err)
 	}

@@ -3,6 +3,7 @@ package supervisor
 import (
 	"bytes"
 	"encoding/json"
+	"sync"
 )
 
 // Connections are nearly all that the workers exchange under load, and base64 in JSON costs more than the
@@ -15,7 +16,11 @@ type envelope struct {
 	Raw bool `json:"raw,omitempty"` // the sender accepts raw connections
 }
 
-func (c *Conn) encode(m Message) ([]byte, error) {
+// packets are buffers for messages with connections.
+var packets = sync.Pool{New: func() any { return new([]byte) }}
+
+// encode may use a buffer, which it grows.
+func (c *Conn) encode(buffer *[]byte, m Message) ([]byte, error) {
 	var entries []byte
 	if m.Flows != nil && c.raw.Load() {
 		f := *m.Flows
@@ -31,7 +36,8 @@ func (c *Conn) encode(m Message) ([]byte, error) {
 	if err != nil || len(entries) == 0 {
 		return b, err
 	}
-	return bytes.Join([][]byte{b, entries}, []byte{0}), nil
+	*buffer = append(append(append((*buffer)[:0], b...), 0), entries...)
+	return *buffer, nil
 }
 
 // decode reports whether a packet is a message.

@@ -18,7 +18,7 @@ func TestRawEntries(t *testing.T) {
 		m := Message{Kind: KindFlows, Flows: &f}
 		send := func(from, to *Conn, wantRaw bool) {
 			t.Helper()
-			b, err := from.encode(m)
+			b, err := from.encode(new([]byte), m)
 			got, ok := to.decode(b)
 			if err != nil || !ok || !reflect.DeepEqual(got, m) || json.Valid(b) == wantRaw || bytes.HasSuffix(b, entries) != wantRaw {
 				t.Errorf("sent %q, want raw %v; received %+v, %v", b, wantRaw, got, err)

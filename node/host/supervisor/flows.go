@@ -22,10 +22,11 @@ type Flows struct {
 	Gap      bool              `json:"gap,omitempty"`      // reports of the kernel were lost
 	Withheld bool              `json:"withheld,omitempty"` // with Gap: see flows.Gap
 
-	Scan   *flows.Scan   `json:"scan,omitempty"`
-	Count  *flows.Count  `json:"count,omitempty"`
-	Probe  *flows.Probe  `json:"probe,omitempty"`
-	Inject *flows.Inject `json:"inject,omitempty"`
+	Scan    *flows.Scan    `json:"scan,omitempty"`
+	Count   *flows.Count   `json:"count,omitempty"`
+	Probe   *flows.Probe   `json:"probe,omitempty"`
+	Inject  *flows.Inject  `json:"inject,omitempty"`
+	Settled *flows.Settled `json:"settled,omitempty"`
 	// up to which Seq the cluster worker has taken what was heard; it gets no more than a bit ahead
 	Took uint64 `json:"took,omitempty"`
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"quorate/cluster/holder"
+	"quorate/internal/fitness"
 	"quorate/node"
 	"quorate/node/announce"
 )
@@ -40,6 +41,8 @@ const (
 	KindCaught Kind = "caught"
 	// KindFitness goes from the checker worker through the cluster worker to the vrrp worker, on each change.
 	KindFitness Kind = "fitness"
+	// KindMisdelivered tells the vrrp worker that the network delivers a VIP of the instance Topic to Member.
+	KindMisdelivered Kind = "misdelivered"
 	// the vrrp worker has the other directors asked what is in Witness; back comes Testimony, that
 	// of each by itself
 	KindWitness Kind = "witness"
@@ -75,6 +78,7 @@ type Message struct {
 	// what the vrrp worker tracks
 	Trackers   []node.TrackerStatus `json:"trackers,omitempty"`
 	Conditions []node.Condition     `json:"conditions,omitempty"` // what is wrong and not over
+	Probes     []fitness.Probe      `json:"probes,omitempty"`     // those of the checker worker
 	// of a status, from 1, so that a receiver notices a lost one
 	Part      int              `json:"part,omitempty"`
 	Last      bool             `json:"last,omitempty"`

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/internal/fitness"
 	"quorate/node"
 	"quorate/node/announce"
 )
@@ -13,12 +14,12 @@ import (
 const partObjects = 100
 
 // SplitStatus cuts a whole status into messages of at most 100 objects, each within
-// MaxMessage. head gives the fields every part repeats: Worker, Generation; and Trackers, which are
-// an object each. There is always at least one part, and Conditions travel in the last.
+// MaxMessage. head gives the fields every part repeats: Worker, Generation; and Trackers and Probes,
+// which are an object each. There is always at least one part, and Conditions travel in the last.
 func SplitStatus(head Message, instances []node.InstanceStatus, services []node.ServiceStatus,
 	conditions []node.Condition, heard ...node.HeardRouter) []Message {
-	trackers, bgp := head.Trackers, head.BGP
-	head.Kind, head.Trackers, head.BGP = KindStatus, nil, nil
+	trackers, probes, bgp := head.Trackers, head.Probes, head.BGP
+	head.Kind, head.Trackers, head.Probes, head.BGP = KindStatus, nil, nil, nil
 	out := splitBGP(head, bgp)
 	cur, size, objects := head, 0, 0
 	const room = MaxMessage - 4096 // for head and punctuation
@@ -62,6 +63,10 @@ func SplitStatus(head Message, instances []node.InstanceStatus, services []node.
 	for _, t := range trackers {
 		fits(JSONLen(t), 1)
 		cur.Trackers = append(cur.Trackers, t)
+	}
+	for _, p := range probes {
+		fits(JSONLen(p), 1)
+		cur.Probes = append(cur.Probes, p)
 	}
 	for _, h := range heard {
 		fits(JSONLen(h), 1)
@@ -127,6 +132,7 @@ type Status struct {
 	ARPs       uint64
 	Heard      []node.HeardRouter
 	Trackers   []node.TrackerStatus
+	Probes     []fitness.Probe
 	BGP        *announce.Status
 }
 
@@ -165,6 +171,7 @@ func (a *Assembler) Add(m Message) (s Status, ok bool) {
 	}
 	a.cur.Heard = append(a.cur.Heard, m.Heard...)
 	a.cur.Trackers = append(a.cur.Trackers, m.Trackers...)
+	a.cur.Probes = append(a.cur.Probes, m.Probes...)
 	a.cur.Conditions = append(a.cur.Conditions, m.Conditions...)
 	if !m.Last {
 		return Status{}, false

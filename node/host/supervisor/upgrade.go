@@ -70,7 +70,9 @@ func (w *watchdog) upgrade(ctx context.Context) error {
 	}
 	w.noticeUpgrade()
 	w.end(syscall.SIGKILL, func(*child) bool { return true })
-	err = w.onThread(func() error { return syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1")) })
+	shelf, undo := w.bequeathShelf()
+	err = w.onThread(func() error { return syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1", shelf)) })
+	undo()
 	w.stopping, w.upgrading = false, false
 	w.giveSign()
 	for _, c := range w.children {

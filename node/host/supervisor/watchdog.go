@@ -187,6 +187,7 @@ type watchdog struct {
 	done      chan struct{} // closed when nobody reads the channels above any more
 	sign      *os.File      // see WatchdogSign
 	shown     *os.File      // the same, to read
+	shelf     []*os.File    // see openShelf
 	stopping  bool
 	upgrading bool        // see WatchdogSign.Upgrading
 	final     atomic.Bool // no worker is started again
@@ -331,7 +332,7 @@ func (w *watchdog) prepare() error {
 		a.conns = append(a.conns, inherited{b.Name, fa})
 		b.conns = append(b.conns, inherited{a.Name, fb})
 	}
-	return nil
+	return w.openShelf()
 }
 
 func (w *watchdog) find(name string) *child {

@@ -64,6 +64,12 @@ func (g *Generations) Dialects(c *config.Instance, global *config.Global) (d vrr
 	if g.Staged != nil {
 		add(&d.Next, g.Staged)
 	}
+	// Before 2.3.0, keepalived takes "vrrp_strict off" for on, and then ignores the authentication block.
+	ambiguous := global.VRRPStrict.Set && !global.VRRPStrict.V && !c.Strict.Set && len(c.UnicastPeers) == 0
+	if own := RouterConfig(c, global); g.Running.AsKeepalived() && ambiguous && own.AuthType != vrrp.AuthNone {
+		own.AuthType, own.AuthPass = vrrp.AuthNone, ""
+		d.Former = append(d.Former, own)
+	}
 	return d
 }
 

@@ -126,6 +126,10 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.setUplinks(ev.List)
 	case event.Shared:
 		s.otherDaemon = ev.With
+	case event.Suspended:
+		s.checks.scriptsStopped = ev.Why != ""
+		s.checks.refresh(s.services...)
+		s.pools.notifier.suspend(ev.Why != "")
 	case event.KeepalivedBalances:
 		s.join(ev)
 	case event.Shutdown:

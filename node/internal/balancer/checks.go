@@ -13,6 +13,8 @@ import (
 
 // checks schedules the health checks and passes their verdicts to the pools.
 type checks struct {
+	scriptsStopped bool // see event.Suspended
+
 	out      *outbox
 	pools    *pools
 	timers   timers
@@ -86,7 +88,7 @@ func (cs *checks) start(list []pendingStart) {
 			Offset: c.firstDelay(cs.out.now, spread*time.Duration(k)/time.Duration(len(list))),
 		})
 		c.started = true
-		if c.paused = c.service.suspended && !c.cfg.Told(); !c.paused {
+		if c.paused = cs.suspends(c.check) && !c.cfg.Told(); !c.paused {
 			c.m.Step(cs.out.now, checker.Start{})
 		}
 	}
@@ -172,7 +174,12 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 			r.unsure = false
 		}
 	}
-	if r.detail == NotChecked || r.detail == wasDown && c.startedDown || ev.Skipped || c.skipped != nil {
+	unexplained := r.detail == NotChecked || r.detail == wasDown && c.startedDown
+	staysDown := !c.m.Up() && !ev.OK && !ev.Silent // perhaps for another reason
+	if sh := c.shared; sh != nil {                 // the deciding vote explains the verdict, until something changes
+		staysDown = staysDown && !sh.verdict.Up && ev.Detail != sh.detail
+	}
+	if unexplained || staysDown || ev.Skipped || c.skipped != nil {
 		r.explain(c, ev.Detail, ev.Skipped && !ev.Silent || c.m.Up())
 	}
 	cs.updateSkipped(c, ev)
@@ -209,10 +216,15 @@ func (cs *checks) refresh(services ...*service) {
 	}
 }
 
+// suspends reports whether a check must not run on this director.
+func (cs *checks) suspends(c *check) bool {
+	return c.service.suspended || cs.scriptsStopped && c.cfg.Misc != nil
+}
+
 // updatePause pauses a check while its service is suspended or enough peers run it, and resumes it
 // afterwards. It reports whether it did either.
 func (cs *checks) updatePause(c *check) bool {
-	pause := !c.cfg.Told() && (c.service.suspended || c.shared != nil && !c.shared.panel.Probes())
+	pause := !c.cfg.Told() && (cs.suspends(c) || c.shared != nil && !c.shared.panel.Probes())
 	if pause == c.paused {
 		return false
 	}

@@ -3,7 +3,9 @@ package balancer
 import (
 	"net/netip"
 	"slices"
+	"time"
 
+	"quorate/internal/fitness"
 	"quorate/ipvs"
 	"quorate/node/internal/event"
 )
@@ -94,4 +96,30 @@ func (v *service) retrying() bool {
 		}
 	}
 	return false
+}
+
+// WouldServe says whether this director could serve a TCP virtual server. It is Fit only if each real server that is
+// in service has been checked after an instant. balanced is false if there is no such virtual server.
+func (s *Services) WouldServe(addr netip.AddrPort, since time.Duration) (_ fitness.Verdict, balanced bool) {
+	at := slices.IndexFunc(s.services, func(v *service) bool {
+		return slices.ContainsFunc(v.frontends, func(f ipvs.Service) bool {
+			return f.Protocol == ipvs.TCP && netip.AddrPortFrom(f.Addr, f.Port) == addr
+		})
+	})
+	if at < 0 {
+		return fitness.Unknown, false
+	}
+	v := s.services[at]
+	if !v.suspended && v.up <= v.takenOut {
+		return fitness.Unfit, true
+	}
+	for k, r := range each(v.servers) {
+		if v.pool.Line(s.out.now, k).In && r.checkedAt <= since {
+			return fitness.Unknown, true
+		}
+	}
+	if v.suspended || v.retrying() {
+		return fitness.Unknown, true
+	}
+	return fitness.Fit, true
 }

@@ -3,6 +3,7 @@ package balancer
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"quorate/config"
 	"quorate/node/internal/event"
@@ -13,6 +14,30 @@ import (
 type notifier struct {
 	out    *outbox
 	global *config.Global // nil before the first configuration
+
+	suspended bool
+	withheld  []event.Notify // the changes since the suspension began
+}
+
+// suspend withholds notifications while keepalived is stopped. Its start delivers those that still hold.
+func (n *notifier) suspend(on bool) {
+	if n.suspended = on; on {
+		return
+	}
+	for _, a := range n.withheld {
+		n.out.Emit(a)
+	}
+	n.withheld = nil
+}
+
+// withhold keeps a notification for later, or drops it together with the one that it reverses.
+func (n *notifier) withhold(a event.Notify) {
+	at := slices.IndexFunc(n.withheld, func(o event.Notify) bool { return o.Kind == a.Kind && o.Name == a.Name && o.Of == a.Of })
+	if at < 0 {
+		n.withheld = append(n.withheld, a)
+	} else if n.withheld[at].State != a.State {
+		n.withheld = slices.Delete(n.withheld, at, at+1)
+	}
 }
 
 // server announces that a real server has gone up or down.
@@ -56,7 +81,11 @@ func (n *notifier) emit(v *service, up bool, command *config.Command, a event.No
 			a.Up++
 		}
 	}
-	n.out.Emit(a)
+	if n.suspended {
+		n.withhold(a)
+	} else {
+		n.out.Emit(a)
+	}
 }
 
 // starting implements rs_init_notifies.

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
+	"quorate/internal/fitness"
 	"quorate/node/internal/event"
 )
 
@@ -82,5 +84,92 @@ func TestServersWithOneEndpointBothGoDown(t *testing.T) {
 	}
 	if rows, _ := s.Status(nil); rows[0].Up != 0 {
 		t.Errorf("every probe failed, but the status has %+v", rows[0].Servers)
+	}
+}
+
+// A server that stays down is explained by its latest failure.
+func TestReasonFollowsTheFailure(t *testing.T) {
+	c, _ := config.Parse("k", config.Files{"k": "virtual_server 10.0.0.1 80 {\n lb_algo rr\n lb_kind DR\n protocol TCP\n" +
+		" real_server 10.0.1.1 80 {\n TCP_CHECK {\n }\n }\n}\n"}, config.Options{})
+	s, now := NewServices(), time.Duration(0)
+	s.Step(0, event.Configure{Config: c})
+	for _, reason := range []string{"connection refused", "status 500"} {
+		for end := now + 3*time.Minute; now < end; now += time.Second {
+			s.Step(now, event.Tick{})
+			for _, a := range s.Ready() {
+				if p, is := a.(event.RunProbe); is {
+					s.Step(now, event.ProbeResult{ID: p.ID, Result: checker.Result{Detail: reason}})
+				}
+			}
+		}
+		if rows, _ := s.Status(nil); rows[0].Servers[0].Detail != reason {
+			t.Errorf("got %q, want %q", rows[0].Servers[0].Detail, reason)
+		}
+	}
+}
+
+// A director that has not reached a server for a long time does not replace the reason for which the others removed it.
+func TestSharedReasonOutlastsAnOldFailure(t *testing.T) {
+	c, _ := config.Parse("k", config.Files{"k": "global_defs {\n shared_checks 3\n}\nvirtual_server 10.0.0.1 80 {\n" +
+		" lb_algo rr\n lb_kind DR\n protocol TCP\n real_server 10.0.1.1 80 {\n TCP_CHECK {\n }\n }\n}\n"}, config.Options{})
+	names, now := []string{"d1", "d2", "d3"}, time.Duration(0)
+	directors := map[string]*Services{}
+	for _, name := range names {
+		directors[name] = NewServices()
+		directors[name].Step(0, event.Members{Self: name, Names: names})
+		directors[name].Step(0, event.Configure{Config: c})
+	}
+	for _, others := range []checker.Result{{OK: true, Detail: "connected"}, {Detail: "connection refused"}} {
+		results := map[string]checker.Result{"d1": {Detail: "no route to host"}, "d2": others, "d3": others}
+		for end := now + 3*time.Minute; now < end; now += time.Second {
+			for at, name := range names {
+				directors[name].Step(now, event.Tick{})
+				for _, a := range directors[name].Ready() {
+					switch a := a.(type) {
+					case event.RunProbe:
+						directors[name].Step(now, event.ProbeResult{ID: a.ID, Result: results[name]})
+					case event.Publish:
+						for _, peer := range []string{names[(at+1)%3], names[(at+2)%3]} {
+							directors[peer].Step(now, event.Published{Member: name, Topic: a.Topic, Data: a.Data})
+						}
+					}
+				}
+			}
+		}
+	}
+	if rows, _ := directors["d1"].Status(nil); rows[0].Servers[0].Up || rows[0].Servers[0].Detail != "connection refused" {
+		t.Errorf("got %+v", rows[0].Servers[0])
+	}
+}
+
+// A director would serve a virtual server only if its checks are newer than the failure on the owner.
+func TestWouldServe(t *testing.T) {
+	c, _ := config.Parse("k", config.Files{"k": "virtual_server 10.0.0.1 80 {\n lb_algo rr\n lb_kind DR\n protocol TCP\n" +
+		" real_server 10.0.1.1 80 {\n TCP_CHECK {\n }\n }\n}\n"}, config.Options{})
+	s, now, service := NewServices(), time.Duration(0), netip.MustParseAddrPort("10.0.0.1:80")
+	s.Step(0, event.Configure{Config: c})
+	run := func(result checker.Result) {
+		for end := now + 3*time.Minute; now < end; now += time.Second {
+			s.Step(now, event.Tick{})
+			for _, a := range s.Ready() {
+				if p, is := a.(event.RunProbe); is {
+					s.Step(now, event.ProbeResult{ID: p.ID, Result: result})
+				}
+			}
+		}
+	}
+	expect := func(since time.Duration, want fitness.Verdict) {
+		t.Helper()
+		if got, balanced := s.WouldServe(service, since); got != want || !balanced {
+			t.Errorf("at %v, since %v: got %s, want %s", now, since, got, want)
+		}
+	}
+	run(checker.Result{OK: true})
+	expect(now, fitness.Unknown)
+	expect(now-2*time.Minute, fitness.Fit)
+	run(checker.Result{})
+	expect(0, fitness.Unfit)
+	if _, balanced := s.WouldServe(netip.MustParseAddrPort("10.0.0.1:81"), 0); balanced {
+		t.Error("port 81 has no virtual server")
 	}
 }

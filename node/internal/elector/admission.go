@@ -37,7 +37,9 @@ func (i *instance) updateMembers(e *Elector) {
 			func(a netip.Addr) bool { return a.String() == c.Peer })
 	})
 	i.startAudit(e)
-	i.step(e, admission.Members(e.cluster(), e.peers.Members))
+	members := admission.Members(e.cluster(), e.peers.Members)
+	members.Overlap = e.generations.Running.AsKeepalived()
+	i.step(e, members)
 }
 
 // stage accepts the adverts of a generation that some members will activate before this one. nil ends that.
@@ -176,10 +178,13 @@ func (e *Elector) otherList(i *instance, n vrrp.Note) {
 	if name := e.peers.Members.Name(n.Src); name != "" {
 		who = fmt.Sprintf("%s (%s)", name, who)
 	}
-	e.recordCondition(event.Condition{Kind: event.EventVRRPOtherList, Subject: i.cfg.Name, Peer: n.Src.String(),
-		Text: fmt.Sprintf("%s advertises a different VIP list (%s) because it runs another "+
-			"configuration generation", who, n.Detail),
-		Todo: "run clusterctl status and find the director with the lowest GENERATION. On that director, " +
-			"check that clusterd is running and that the firewall allows the cluster port"},
-		i.m.MasterDownInterval(), evidenceRipe)
+	c := event.Condition{Kind: event.EventVRRPOtherList, Subject: i.cfg.Name, Peer: n.Src.String(),
+		Text: fmt.Sprintf("%s advertises a different VIP list (%s)", who, n.Detail),
+		Todo: "give both routers the same virtual_ipaddress block, and reload"}
+	if e.peers.Members.Name(n.Src) != "" {
+		c.Text += " because it runs another configuration generation"
+		c.Todo = "run clusterctl status and find the director with the lowest GENERATION. On that director, " +
+			"check that clusterd is running and that the firewall allows the cluster port"
+	}
+	e.recordCondition(c, i.m.MasterDownInterval(), evidenceRipe)
 }

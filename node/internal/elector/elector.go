@@ -150,7 +150,9 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.Looped:
 		e.looped(ev)
 	case event.ScriptResult:
-		if !e.replaced(ev) {
+		if t := e.tracker(vrrp.TrackScript, ev.Script); t != nil && !e.runs(t) {
+			t.running = false
+		} else if !e.replaced(ev) {
 			e.scriptResult(ev)
 			e.noteVerdict(ev)
 		}
@@ -180,6 +182,8 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.VIPOrders:
 		e.overrides.set(ev.List)
 		e.applyOverrides()
+	case event.Misdelivered:
+		e.repairDelivery(ev)
 	case event.Suspended:
 		e.suspend(ev.Why)
 	case event.Shutdown:
@@ -230,7 +234,9 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 		}
 	}
 	for _, t := range e.trackers {
-		consider(t.deadline())
+		if e.runs(t) {
+			consider(t.deadline())
+		}
 	}
 	for _, l := range e.delayed {
 		consider(l.tracker.Deadline())
@@ -281,8 +287,11 @@ func (e *Elector) tick(advertsRead bool) {
 		e.retryChanges()
 	}
 	for _, t := range e.trackers {
-		t.tick(e)
+		if e.runs(t) {
+			t.tick(e)
+		}
 	}
+	e.resumeAfterScripts()
 	for _, l := range e.delayed {
 		if l.tracker.Tick(e.now) {
 			e.causes.Timer(e.now)

@@ -124,7 +124,7 @@ func (i *instance) followBetterOwner(e *Elector) {
 	r, impaired := &i.rival, false
 	if len(e.fitness.Instances) > 0 {
 		own := i.fitness(e)
-		impaired = own.Host.Len()+own.Services.Len() > 0
+		impaired = own.Host.Len()+own.Services.Len()+own.Ports.Len() > 0
 	}
 	if r.fell || !impaired {
 		r.answer = nil

@@ -22,6 +22,7 @@ type hostState struct {
 	refused     []netip.Addr // the last Refuse
 	refusedSent bool
 	suspended   string // see event.Suspended
+	resuming    bool   // the suspension ends when the scripts have run
 }
 
 // place is an address on an interface. An instance may have one address on several.

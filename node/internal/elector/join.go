@@ -31,7 +31,9 @@ func (i *instance) standsByWithKeepalived(e *Elector) bool {
 // notifyAfterKeepalived notifies the states that keepalived, which has just ended, did not share.
 func (e *Elector) notifyAfterKeepalived() {
 	differs := func(i *instance) bool {
-		return i.start.unnotified && (i.m.State() == vrrp.Master) != (i.other.heard && e.now-i.other.until < time.Second)
+		yielded := i.outranked() && e.now > i.other.until-BesideGrace(i.cfg.AdvertInt.V)/2
+		wasMaster := i.other.heard && e.now-i.other.until < time.Second && !yielded
+		return i.start.unnotified && (i.m.State() == vrrp.Master) != wasMaster
 	}
 	for _, i := range e.instances {
 		if differs(i) {

@@ -75,6 +75,8 @@ type routerRow struct {
 	first, last time.Duration
 	received    time.Duration // its last advert that reached the instance
 	known       bool          // a Heard arrived, so the MAC address is known
+	formerMAC   [6]byte       // before its last change
+	movedAt     time.Duration
 	reject      vrrp.RejectReason
 	rejected    string // for people
 	rejectedAt  time.Duration
@@ -146,6 +148,9 @@ func (c *routerTable) age(now time.Duration) {
 	}
 }
 
+// alternatesWithin is how long, beyond a few advert intervals, one of two senders may go unreported.
+const alternatesWithin = 2 * time.Second
+
 func (e *Elector) heard(ev event.Heard) {
 	key := sender{vridKey{ev.Interface, ev.VRID, ev.Src.Is6()}, ev.Src}
 	r := e.routers.row(e.now, key)
@@ -156,7 +161,8 @@ func (e *Elector) heard(ev event.Heard) {
 	r.Heard, r.known, r.last = ev, true, e.now
 	r.VIPs = slices.Clone(ev.VIPs)
 	r.packets += ev.Packets
-	if changed {
+	// A new address may be that of a replaced host, and a late return that of a bond which changes its card.
+	if changed && ev.MAC == r.formerMAC && e.now-r.movedAt <= alternatesWithin+3*ev.Interval {
 		e.recordCondition(event.Condition{Kind: event.EventVRRPMoved, Subject: ev.Interface, Peer: ev.Src.String(),
 			MAC: MAC(ev.MAC),
 			Text: fmt.Sprintf(
@@ -164,6 +170,9 @@ func (e *Elector) heard(ev event.Heard) {
 				ev.Src, MAC(was), MAC(ev.MAC)),
 			Todo: "change the IP address of one of the two hosts" + e.forgeryRemedy(e.index.byVRID[key.vridKey])},
 			evidenceKeep, evidenceRipe)
+	}
+	if changed {
+		r.formerMAC, r.movedAt = was, e.now
 		if more, ok := e.routers.limit.allows(e.now, subject{kind: "moved", where: ev.Interface,
 			src: ev.Src}); ok {
 			e.report(event.Entry{Event: event.EventVRRPMoved, Warn: true, Detail: fmt.Sprintf(

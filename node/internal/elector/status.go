@@ -85,7 +85,8 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		Transitions: slices.Clone(i.moves), SplitBrain: i.splitBrain.finished(e.now),
 	}
 	if e.can.Ask {
-		s.Fitness = new(i.fitness(e))
+		s.Fitness, s.Heal = new(i.fitness(e)), e.generations.Running.Heals(i.cfg)
+		s.Notifies = e.generations.Running.NotifiesMaster(i.cfg)
 	}
 	if s.Order != nil {
 		s.OwnPriority = int(vrrp.Evaluate(uint8(s.Base), i.own.tracks).Priority)
@@ -188,6 +189,10 @@ type InstanceStatus struct {
 	Leased bool `json:"leased,omitempty"`
 	// Timing is how soon this director takes over from a silent host. Older versions report none.
 	Timing config.Timing `json:"timing,omitzero"`
+	// Heal says that the cluster moves the instance away from an owner that fails clients.
+	Heal bool `json:"heal,omitempty"`
+	// Notifies says that a takeover runs a notify script or writes to a FIFO. Only members report it.
+	Notifies bool `json:"notifies,omitempty"`
 	// another daemon on this host that is master while this one is not
 	Beside   string     `json:"beside,omitempty"`
 	VIPs     []string   `json:"vips"`

@@ -8,7 +8,35 @@ import (
 
 // suspend follows the keepalived service that stands for this director's VIPs. While it is stopped, the instances
 // are in FAULT, but scripts and FIFOs get what keepalived gives them: STOP, then nothing, then the initial state.
+// No vrrp_script runs meanwhile, and after the start the instances wait for new results.
 func (e *Elector) suspend(why string) {
+	if e.host.resuming = why == "" && e.host.suspended != ""; e.host.resuming {
+		e.resumeAfterScripts()
+		return
+	}
+	for _, t := range e.trackers {
+		if t.script != nil && why != "" {
+			t.Tracker, t.judged, t.stale, t.silence = vrrp.NewTracker(t.Config()), false, "", silence{}
+		}
+	}
+	e.setSuspended(why)
+}
+
+// runs reports whether a tracker may act.
+func (e *Elector) runs(t *tracker) bool {
+	return t.script == nil || e.host.suspended == "" || e.host.resuming
+}
+
+// resumeAfterScripts ends the suspension once every script has a result.
+func (e *Elector) resumeAfterScripts() {
+	awaited := func(t *tracker) bool { return t.script != nil && t.Health() == vrrp.HealthUnknown }
+	if e.host.resuming && !slices.ContainsFunc(e.trackers, awaited) {
+		e.host.resuming = false
+		e.setSuspended("")
+	}
+}
+
+func (e *Elector) setSuspended(why string) {
 	was := e.host.suspended != ""
 	started := slices.DeleteFunc(slices.Clone(e.instances), func(i *instance) bool { return !i.started })
 	e.host.suspended = why

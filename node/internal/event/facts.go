@@ -30,6 +30,7 @@ const (
 	CaseStop      vrrp.Case = "stop"         // vrrp.other-daemon that can be stopped normally
 	CaseKill      vrrp.Case = "kill"         // vrrp.other-daemon whose stop scripts must not run
 	CaseKeep      vrrp.Case = "keep-running" // vrrp.other-daemon that is still needed
+	CaseLocal     vrrp.Case = "local"        // config.applied with a local configuration
 	CasePrimary   vrrp.Case = "primary"      // script.up, script.down or FAULT because of a "primary" script
 )
 

@@ -70,6 +70,8 @@ const (
 	EventClusterUpgrading EventKind = "cluster.upgrading"
 	// A worker applied a configuration.
 	EventConfigApplied EventKind = "config.applied"
+	// A director's own keepalived.conf has an edit that is not in force.
+	EventConfigEdited EventKind = "config.edited"
 	// A worker rejected a configuration and keeps running the previous one.
 	EventConfigFailed EventKind = "config.failed"
 	// A new configuration renamed an instance.
@@ -190,7 +192,7 @@ const (
 	EventScriptDown EventKind = "script.down"
 	// A built-in check of a vrrp_script cannot be run or gets no answer, so its last result stays in force.
 	EventScriptStale EventKind = "script.stale"
-	// A tracked vrrp_script has a command that stops keepalived but not clusterd.
+	// A script has a command that stops keepalived but not clusterd.
 	EventScriptStopsKeepalived EventKind = "script.stops-keepalived"
 	// A vrrp_script is succeeding.
 	EventScriptUp EventKind = "script.up"
@@ -232,6 +234,8 @@ const (
 	EventVRRPFiltered EventKind = "vrrp.filtered"
 	// A vrrp_sync_group changed state.
 	EventVRRPGroup EventKind = "vrrp.group"
+	// The cluster has repaired a VIP's delivery, or has paused its automatic failovers. See the keyword heal.
+	EventVRRPHealing EventKind = "vrrp.healing"
 	// An instance received a higher-priority advert but stays MASTER, because another instance decides
 	// the election for the whole sync group.
 	EventVRRPHigherPriority EventKind = "vrrp.higher-priority"
@@ -259,7 +263,7 @@ const (
 	EventVRRPOtherDaemon EventKind = "vrrp.other-daemon"
 	// Another member advertises a different VIP list for the same instance.
 	EventVRRPOtherList EventKind = "vrrp.other-list"
-	// An operator ended a drain or a manual failover.
+	// An operator ended a drain or a failover, or an automatic failover ended.
 	EventVRRPOverrideEnded EventKind = "vrrp.override-ended"
 	// The effective priority of an instance changed.
 	EventVRRPPriority EventKind = "vrrp.priority"

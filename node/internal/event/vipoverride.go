@@ -26,6 +26,10 @@ type VIPOrder struct {
 	Until        time.Time `json:"until,omitzero"` // zero if it does not expire
 	// Relieves names an unreachable master. The director that replaces it creates such an override itself.
 	Relieves string `json:"relieves,omitempty"`
+	// Replaces is set if the cluster has made the failover itself, and names the owner that failed clients. Finding is
+	// the evidence, as in fitness.Test. An earlier release drops both, and the failover then lasts like a manual one.
+	Replaces string `json:"replaces,omitempty"`
+	Finding  string `json:"finding,omitempty"`
 	// Local marks a drain that is saved on its director, and not in the cluster store.
 	Local bool `json:"local,omitempty"`
 	// Dropped marks the local drain of a director that member By has dropped with "clusterctl recover".
@@ -42,6 +46,7 @@ const (
 	OverrideDrain    OverrideKind = "drain"
 	OverrideFailover OverrideKind = "failover"
 	OverrideForced   OverrideKind = "forced"  // a takeover from an unreachable master
+	OverrideHealing  OverrideKind = "healing" // an automatic failover from an owner that failed clients
 	OverrideDropped  OverrideKind = "dropped" // the drain of a director that clusterctl recover has dropped
 	OverrideBarred   OverrideKind = "barred"  // the same, without a last resort
 )
@@ -51,6 +56,8 @@ func (o VIPOrder) Kind() OverrideKind {
 	switch {
 	case o.Relieves != "":
 		return OverrideForced
+	case o.Instance != "" && o.Replaces != "":
+		return OverrideHealing
 	case o.Instance != "":
 		return OverrideFailover
 	case o.Barred:
@@ -94,7 +101,9 @@ func (o VIPOrder) String() string {
 	if o.Local {
 		text = "drained locally by " + o.By
 	}
-	if !o.Drains() {
+	if o.Kind() == OverrideHealing {
+		text = "moved to " + o.Node + " automatically"
+	} else if !o.Drains() {
 		text = fmt.Sprintf("moved to %s by %s", o.Node, o.By)
 	}
 	if o.Why != "" {
@@ -108,3 +117,8 @@ func (o VIPOrder) String() string {
 type VIPOrders struct{ List []VIPOrder }
 
 func (VIPOrders) event() {}
+
+// Misdelivered tells an instance's owner that the network delivers its VIP to another director.
+type Misdelivered struct{ Instance, To string }
+
+func (Misdelivered) event() {}

@@ -2,9 +2,12 @@ package vserver
 
 import (
 	"encoding/binary"
+	"fmt"
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"quorate/config"
 	"quorate/ipvs"
@@ -61,6 +64,14 @@ func NewFlowServices(n int, at func(k int) (*config.VirtualServer, []ipvs.Servic
 		}
 	}
 	return f
+}
+
+// ExcludedDigest changes with the list of services that have "flows off". f may be nil.
+func (f *FlowServices) ExcludedDigest() uint64 {
+	if f == nil || len(f.off) == 0 {
+		return 0
+	}
+	return xxhash.Sum64(fmt.Append(nil, f.off))
 }
 
 // Len returns the number of IPVS services.

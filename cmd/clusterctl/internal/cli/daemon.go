@@ -13,6 +13,7 @@ import (
 	"quorate/api"
 	"quorate/internal/console"
 	"quorate/internal/dropin"
+	"quorate/node/host/proc"
 	"quorate/node/host/statedir"
 )
 
@@ -62,12 +63,19 @@ func (c *Session) selectDaemon(name string, member bool) error {
 
 // whyNoDaemon explains the lack of a socket on a host that uses the name keepalived and is no cluster member.
 func whyNoDaemon(running int) error {
-	if missing(dropin.RunRoot) || !missing(filepath.Join(statedir.Default, "node.json")) {
+	if !missing(filepath.Join(statedir.Default, "node.json")) {
 		return nil
 	}
 	if running > 0 {
 		return api.Errorf(api.CodeUsage, "%d daemons run as keepalived on this host", running).
 			WithHint("choose one with --daemon; to list them: clusterctl daemons")
+	}
+	if real := proc.Keepaliveds(0); len(real) > 0 {
+		return api.Errorf(api.CodeUnreachable, "the keepalived on this host (pid %d) is not quorate's, and has no "+
+			"status to show", real[0].PID).WithHint("to replace it, see docs/from-keepalived.md")
+	}
+	if missing(dropin.RunRoot) {
+		return nil
 	}
 	return api.Errorf(api.CodeUnreachable, "keepalived is not running on this host: an operator or a check script "+
 		"has stopped it, or it has failed").

@@ -129,14 +129,15 @@ full-width braces) is refused.`,
 	return cmd
 }
 
-// stopsKeepalived warns of the tracked scripts that stop keepalived, as far as they were copied.
+// stopsKeepalived warns of the scripts that stop keepalived, as far as they were copied.
 func stopsKeepalived(merged, text string, nodes []string, mains map[string]string) (out config.Diagnostics) {
-	if !strings.Contains(text, "vrrp_script") {
+	mentions := func(word string) bool { return strings.Contains(text, word) }
+	if !slices.ContainsFunc([]string{"script", "notify", "quorum_", "misc_path"}, mentions) {
 		return nil
 	}
 	for _, node := range nodes {
-		cfg, _ := config.Parse(merged, config.Files{merged: text}, config.Options{ConfigID: node, Outline: true})
-		for _, s := range stopscan.Find(cfg.TrackedScripts(), directorCopy{main: mains[node]}.locate) {
+		cfg, _, _ := config.LintTree(merged, config.Files{merged: text}, config.Options{ConfigID: node})
+		for _, s := range stopscan.Find(stopscan.Scripts(cfg.TrackedScripts(), cfg.Programs()), directorCopy{main: mains[node]}.locate) {
 			d := s.Diagnostic()
 			at := slices.IndexFunc(out, func(o config.Diagnostic) bool { return o.Pos == d.Pos && o.Message == d.Message })
 			if at < 0 {

@@ -152,7 +152,7 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 	} else {
 		warnSkippedIncludes(c, file, withoutNotes(ds), "the output")
 		if po.ShowSecrets { // only then can keepalived run the output
-			warnNotInKeepalived(c, ds)
+			warnNotInKeepalived(c, file, opt)
 		}
 		_, err = io.WriteString(c.Out, text)
 	}
@@ -167,14 +167,14 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 }
 
 // warnNotInKeepalived names the lines that keepalived would drop, such as a built-in check.
-func warnNotInKeepalived(c *cli.Session, ds config.Diagnostics) {
-	dropped := slices.DeleteFunc(slices.Clone(ds), func(d config.Diagnostic) bool { return d.Code != "not-in-keepalived" })
+func warnNotInKeepalived(c *cli.Session, file input.Config, opt config.Options) {
+	_, _, dropped := config.ForKeepalived(file.Main, file.Source, opt, configDir)
 	for _, d := range dropped {
 		console.Say(c.Err, "clusterctl: warning: %s: %s\n", console.Clean(d.Pos.String()), console.Clean(d.Message))
 	}
 	if len(dropped) > 0 {
-		console.Say(c.Err, "  hint: keepalived drops such lines, and a vrrp_script without a script line. Replace them "+
-			"before keepalived reads this output\n")
+		console.Say(c.Err, "  hint: keepalived drops such lines. To return this host to keepalived with a file that "+
+			"means the same: clusterctl leave\n")
 	}
 }
 

@@ -129,13 +129,22 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 	return checkPolicy(v.c, cfg, files, v.stateDir, f.opts.Name, "clusterd still runs standalone")
 }
 
-// checkPolicy rejects a configuration that this host's script policy forbids. A host that is no member yet gets
-// the default policy, which affects nothing so far, because the user may have to extend it.
+// writePolicy gives a host that is no member yet the default policy. That affects nothing so far, and may have to be
+// extended.
+func writePolicy(stateDir string) error {
+	if isMember(stateDir) {
+		return nil
+	}
+	if _, err := statedir.WritePolicy(stateDir, false); err != nil {
+		return fmt.Errorf("cannot write the script policy: %w", err)
+	}
+	return nil
+}
+
+// checkPolicy rejects a configuration that this host's script policy forbids.
 func checkPolicy(c *cli.Session, cfg *config.Config, files config.Files, stateDir, name, meanwhile string) error {
-	if !isMember(stateDir) {
-		if _, err := statedir.WritePolicy(stateDir, false); err != nil {
-			return fmt.Errorf("cannot write the script policy: %w", err)
-		}
+	if err := writePolicy(stateDir); err != nil {
+		return err
 	}
 	if found := judge.Forbidden(judge.ErrandsOf(cfg), statedir.Policy(stateDir), name); found.HasErrors() {
 		return input.Invalid(c, found, files, meanwhile+". Add the lines shown above to the script policy "+

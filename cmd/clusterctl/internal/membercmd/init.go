@@ -115,7 +115,7 @@ func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open fun
 	var convert *conversion
 	var adopt *adoption
 	if _, standalone, _ := control.ReadLock(filepath.Dir(c.Socket)); f.convert && standalone == "" {
-		adopt, err = planAdoption(c, f.opts.Name, f.unrestricted)
+		adopt, err = planAdoption(cmd.Context(), c, f.opts.Name, f.unrestricted)
 	}
 	if f.convert && adopt == nil && err == nil {
 		convert, err = planConversion(c, cmd, f)
@@ -155,7 +155,7 @@ func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open fun
 	}
 	if err == nil && adopt != nil {
 		err = adopt.run(cmd.Context())
-		next = func() string { return adoptedNote }
+		next = adopt.note
 	}
 	if err != nil {
 		return err
@@ -229,6 +229,10 @@ func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, n
 		console.Say(w, "  %s --name NAME --address IP%v\n", join, port)
 		console.Say(w, "enter this token when asked (valid until %s):\n  %s\n",
 			res.Expires.Format(expiryLayout), res.Token)
+		if adopted {
+			console.Say(w, "each further host needs a token of its own: clusterctl token create\n")
+			return
+		}
 		console.Say(w, "to add another director: clusterctl member add\n")
 	})
 }
@@ -260,7 +264,7 @@ differ from the first run, the command reports the difference and exits with 7.`
 			o.Address, o.Now, o.Timeout = identity.WithPort(o.Address), time.Now, cmp.Or(c.Timeout, cli.DefaultTimeout)
 			var next func() string
 			o.StateDir, next = chooseStateDir(c, cmd, o.StateDir)
-			adopt, err := planJoinAdoption(c, o, convert)
+			adopt, err := planJoinAdoption(cmd.Context(), c, o, convert)
 			if err != nil {
 				return err
 			}
@@ -282,7 +286,7 @@ differ from the first run, the command reports the difference and exits with 7.`
 				if err := adopt.run(cmd.Context()); err != nil {
 					return err
 				}
-				then = adoptedNote
+				then = adopt.note()
 			}
 			return c.Print(map[string]any{"result": "joined", "cluster": id.Cluster, "name": id.Name, "address": id.Address,
 				"state_dir": o.StateDir, "members": id.Roster.Members, "policy_lacks": lacks}, func(w io.Writer) {

@@ -66,6 +66,9 @@ when it releases a VIP, and then uses priority 1.
 For an active-active VIP, the director makes its BGP route less preferred, and
 withdraws it once traffic has moved away. The command waits for the withdrawal.
 
+The command also waits until the test connections that passed before pass again,
+for up to 85 s. If they do not, the drain stays, and the exit status is 1.
+
 A VIP that follows a "primary" script stays on the primary, because the database
 decides. The command then moves the other VIPs and exits with status 1, or with
 status 0 if you add --force.`,
@@ -123,6 +126,9 @@ This administrative override lasts until you run "failover --undo", the --for
 time expires, or the new owner loses the VIP. The configured priorities then
 apply again.
 
+The command waits until the test connections that passed before pass again, for
+up to 85 s. If they do not, the override stays, and the exit status is 1.
+
 A VIP that follows a "primary" script cannot be moved this way. Switch the
 database over instead.`,
 		Example: `  # Move a VIP to d2
@@ -147,7 +153,7 @@ database over instead.`,
 	cmd.Flags().StringVar(&m.req.Node, "to", "",
 		"`name` of the new owner (default: the next in line)")
 	cmd.Flags().BoolVar(&m.req.Force, "force", false, "move the VIP even if the new owner would fail clients")
-	cmd.Flags().BoolVar(&m.req.Undo, "undo", false, "end the override that moved the VIP")
+	cmd.Flags().BoolVar(&m.req.Undo, "undo", false, "end the override that moved the VIP, manual or automatic")
 	c.CompleteFlag(cmd, "to", cli.MemberNames)
 	return cmd
 }
@@ -156,12 +162,14 @@ database over instead.`,
 type moveResult struct {
 	api.MoveAnswer
 	Seconds float64 `json:"seconds"`
+	// Failing are the services whose test connections passed before the move, and have not since.
+	Failing []string `json:"failing,omitempty"`
 }
 
 // move previews an override, asks for confirmation, sets it and waits for the new owners. summary returns
 // the last line of the output, given the time at which the override expires, or "" if it does not.
-func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until string) string) error {
-	ctx, cl, done := c.Client(ctx, cli.DefaultTimeout)
+func move(unlimited context.Context, c *cli.Session, m *moveFlags, summary func(until string) string) error {
+	ctx, cl, done := c.Client(unlimited, cli.DefaultTimeout)
 	defer done()
 	if m.req.Local && m.req.Node == "" {
 		own, err := cl.Node(ctx)
@@ -197,6 +205,10 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	if err != nil {
 		return err
 	}
+	probes, err := newVerification(ctx, cl, plan.Moves)
+	if err != nil {
+		return err
+	}
 	m.req.DryRun = false
 	began := time.Now()
 	answer, err := cl.Move(ctx, m.req)
@@ -229,9 +241,14 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	if err != nil {
 		return err
 	}
-	took := time.Since(began)
 	awaitOverrides(ctx, cl, before.Orders)
-	err = c.Print(moveResult{answer, took.Seconds()}, func(w io.Writer) {
+	if late == "" {
+		if err := probes.await(unlimited, ctx, c, cl); err != nil {
+			return err
+		}
+	}
+	took := time.Since(began)
+	err = c.Print(moveResult{answer, took.Seconds(), probes.failing}, func(w io.Writer) {
 		verb, unsynced := "moved", "some clients may have to reconnect, because connection sync was incomplete"
 		if late != "" {
 			verb, unsynced = "is due to move", "connection sync is incomplete"
@@ -246,7 +263,9 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 			console.Say(w, "! %s\n", console.Clean(answer.Unreached))
 		}
 		sourcenat.List(answer.SourceNAT).Show(w)
-		m.showOutcome(w, answer, late, took)
+		if !probes.show(w, took) {
+			m.showOutcome(w, answer, late, took)
+		}
 		if m.req.Undo && (late != "" || len(answer.Moves) == 0) {
 			for _, line := range unfit {
 				console.Say(w, "! %s\n", console.Clean(line))
@@ -260,8 +279,9 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 			console.Say(w, "before you stop %s, %s\n", console.Clean(m.req.Node), directors.SwitchOver)
 		}
 	})
-	if err == nil && len(answer.Stays) > 0 && !m.req.Force {
-		return console.ExitCode(1) // a script must not take the host for idle
+	stays := len(answer.Stays) > 0 && !m.req.Force // a script must not take the host for idle
+	if err == nil && (stays || len(probes.failing) > 0) {
+		return console.ExitCode(1)
 	}
 	return err
 }
@@ -280,7 +300,7 @@ func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string,
 		console.Say(w, "done after %.1f s\n", took.Seconds())
 	case m.req.Undo:
 		console.Say(w, "no VIP moves back. This is expected with nopreempt or preempt_below, or if the current owner "+
-			"has an equal or higher priority, is fitter, or has local changes; see clusterctl status. "+
+			"has an equal or higher priority, is fitter, or has local changes or a failover; see clusterctl status. "+
 			"To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
 	}
 }

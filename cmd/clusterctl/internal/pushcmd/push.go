@@ -51,8 +51,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 		"use a virtual_router_id even if a foreign VRRP router uses it")
 	f.BoolVar(&p.req.Force, "force", false,
 		"push even if the file removes most services or real servers, all BGP sessions could reset at "+
-			"once, or a VIP owner's disk is full. With --local, also allow VRRP changes that could cause "+
-			"split brain")
+			"once, a VIP owner's disk is full, or one host's file would replace a merged configuration. With "+
+			"--local, also allow VRRP changes that could cause split brain")
 	f.DurationVar(&p.watch, "watch", -1,
 		"how long to watch the directors for new problems (default: until the changes have taken effect). "+
 			"Use 0 to disable automatic rollback")
@@ -84,7 +84,7 @@ func Push(c *cli.Session) *cobra.Command {
 	p := pusher{c: c}
 	cmd := &cobra.Command{
 		Use: "push FILE", Short: "deploy a keepalived.conf to all directors", Args: console.OneArg("FILE"),
-		SuggestFor: []string{"reload", "apply"},
+		SuggestFor: []string{"apply"},
 		Long: `Read FILE and its includes, validate it on every director, and commit it as the
 next generation. Use - for standard input. A file with errors changes nothing.
 
@@ -145,6 +145,9 @@ func (p *pusher) pushFile(ctx context.Context, path string) error {
 		}), nil)
 	}
 	p.req.Main, p.req.Files = main, files
+	if err := p.refuseHostFile(ctx, cl, st); err != nil {
+		return err
+	}
 	if err := p.confirmRemovedVIPs(st, read); err != nil {
 		return err
 	}

@@ -124,7 +124,7 @@ func showTransition(w io.Writer, s *why.Story, rows int) {
 	switch {
 	case t.Event.Subject() != "vrrp":
 		what := map[node.EventKind]string{node.EventQuorumLost: "lost service quorum",
-			node.EventCheckDown: "lost a real server"}[t.Event]
+			node.EventCheckDown: "lost a real server", node.EventPathProbe: "failed the probes"}[t.Event]
 		until := "and has not recovered"
 		if s.Ended != nil {
 			until = "and recovered after " + api.Ago(s.Ended.Time.Sub(t.Time))

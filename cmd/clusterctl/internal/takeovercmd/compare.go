@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"quorate/api"
+	"quorate/config"
 	"quorate/node"
 )
 
@@ -45,6 +46,36 @@ func differences(theirs []instance, ofServices []string, own *api.NodeStatus) er
 		found = append(found[:shown], fmt.Sprintf("and %d more", more))
 	}
 	return errors.New(strings.Join(found, "; "))
+}
+
+// lacking explains what keepalived would not continue if clusterd ended now, apart from differences.
+func lacking(theirs []instance, own *api.NodeStatus) error {
+	if len(own.Instances) > 0 && !seesOtherDaemon(own) { // it would take the VIPs with it
+		return errors.New("clusterd has not noticed keepalived")
+	}
+	for _, i := range own.Instances {
+		at := slices.IndexFunc(theirs, func(k instance) bool { return k.is(i) })
+		switch {
+		case at < 0:
+			return fmt.Errorf("keepalived has no instance %s", i.Name)
+		case theirs[at].state == "BACKUP" && i.State == "BACKUP" && !theirs[at].master.IsValid():
+			return fmt.Errorf("keepalived has accepted no advert from the owner of %s", i.Name)
+		}
+	}
+	return nil
+}
+
+// checkAuthentication fails if keepalived ignores the instance's authentication block. On the owner, no advert
+// arrives that would show this.
+func (k instance) checkAuthentication(theirs *config.Config) error {
+	if !k.unauthenticated || !slices.ContainsFunc(theirs.Instances, func(c *config.Instance) bool {
+		return c.Name == k.name && c.AuthType.V != "" && c.Version.V == 2
+	}) {
+		return nil
+	}
+	return fmt.Errorf("keepalived runs %s without the authentication of its file, so the other routers would reject "+
+		"clusterd's adverts. Before 2.3.0, keepalived takes \"vrrp_strict off\" for on. On each router, delete that line "+
+		"and the authentication block, and reload keepalived", k.name)
 }
 
 // rejections names the reasons for which an instance has rejected adverts.

@@ -1,19 +1,17 @@
 package takeovercmd
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	"quorate/api"
+	"quorate/config"
 	"quorate/internal/control"
 	"quorate/internal/dropin"
 	"quorate/internal/pulse"
@@ -21,25 +19,29 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-const unit = "keepalived.service"
-
-// replace kills keepalived, and keeps systemd from starting it again.
-func (h *handover) replace(ctx context.Context) error {
+// replace kills keepalived, keeps systemd from starting it again, and deletes its firewall rules.
+func (h *handover) replace(ctx context.Context, theirs *config.Config) error {
 	_, standsIn := noteOf(h.clusterd()) // then the service starts clusterd from now on
-	disable := !standsIn && runsInUnit(h.keepalived.PID)
+	inUnit := unitOf(h.keepalived.PID) == unit
+	parent, parentName := parentOf(h.keepalived.PID)
 	if err := h.kill(ctx); err != nil {
 		h.withdraw()
 		return fmt.Errorf("cannot end keepalived (pid %d): %w", h.keepalived.PID, err)
 	}
-	if !disable {
+	if len(proc.Keepaliveds(h.clusterd())) == 0 { // several daemons share their tables
+		removeFirewall(ctx, theirs)
+	}
+	switch {
+	case !inUnit && (parent != 1 || h.insisted):
+		return h.awaitRestart(ctx, parent, parentName)
+	case !inUnit || standsIn:
 		return nil
 	}
-	// --now cancels an automatic restart.
-	if out, err := exec.CommandContext(ctx, "systemctl", "disable", "--now", unit).CombinedOutput(); err != nil {
-		return api.Errorf(api.CodeInternal, "clusterd has taken over, but %s may start again: %v: %s", unit, err,
-			bytes.TrimSpace(out)).WithHint("run systemctl disable --now %s", unit)
+	if err := systemctl(ctx, "disable", "--now", unit); err != nil { // --now cancels an automatic restart
+		return api.Errorf(api.CodeInternal, "clusterd has taken over, but %s may start again: %v", unit, err).
+			WithHint("run systemctl disable --now %s", unit)
 	}
-	_ = exec.CommandContext(ctx, "systemctl", "reset-failed", unit).Run() // it fails if the unit is no longer loaded
+	_ = systemctl(ctx, "reset-failed", unit) // it fails if the unit is no longer loaded
 	return nil
 }
 
@@ -92,14 +94,6 @@ func signal(list []*os.Process, sig syscall.Signal) (errs error) {
 
 // alive is false for a zombie.
 func alive(pid int) bool { return proc.Args(pid)[0] != "" }
-
-func runsInUnit(pid int) bool {
-	if _, err := os.Stat("/run/systemd/system"); err != nil {
-		return false
-	}
-	groups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
-	return strings.Contains(string(groups), "/"+unit+"\n")
-}
 
 // makePlaceholder turns a clusterd that runs under the name keepalived into the process whose presence lets the
 // cluster member own VIPs. As in an upgrade, its workers end without releasing anything.

@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"slices"
 
+	"quorate/api"
 	"quorate/config"
 	"quorate/node"
 )
 
 // ownServices returns all of clusterd's virtual servers.
-func (h *handover) ownServices(ctx context.Context) (all []node.ServiceDetail, err error) {
+func ownServices(ctx context.Context, client *api.Client) (all []node.ServiceDetail, err error) {
 	for q := (node.ServiceQuery{}); ; q.After = all[len(all)-1].Service {
-		page, err := h.client.OwnServices(ctx, q)
+		page, err := client.OwnServices(ctx, q)
 		if all = append(all, page.Services...); err != nil || !page.More || len(page.Services) == 0 {
 			return all, err
 		}
@@ -21,8 +22,21 @@ func (h *handover) ownServices(ctx context.Context) (all []node.ServiceDetail, e
 
 // leavesServices reports whether clusterd still leaves a service to keepalived.
 func (h *handover) leavesServices(ctx context.Context) bool {
-	all, _ := h.ownServices(ctx) // without an answer there is nothing to wait for
+	all, _ := ownServices(ctx, h.client) // without an answer there is nothing to wait for
 	return slices.ContainsFunc(all, func(v node.ServiceDetail) bool { return v.Left })
+}
+
+// revived returns a failed real server to which a starting keepalived would send this host's clients, or "".
+func revived(theirs *config.Config, own []node.ServiceDetail) string {
+	for _, v := range own {
+		waitsForChecks := slices.ContainsFunc(theirs.VirtualServers,
+			func(o *config.VirtualServer) bool { return node.ServiceName(o) == v.Service && o.Alpha.V })
+		at := slices.IndexFunc(v.Servers, func(s node.RealServerStatus) bool { return !s.Up && !s.Sorry })
+		if at >= 0 && v.At != node.Away && !waitsForChecks {
+			return v.Servers[at].Server + " of " + v.Service
+		}
+	}
+	return ""
 }
 
 // serviceDifferences lists keepalived's IPVS services that clusterd lacks or would balance differently.

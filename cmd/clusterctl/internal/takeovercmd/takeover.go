@@ -43,7 +43,10 @@ The command waits until clusterd has every instance of keepalived in the same
 state, and every service with the same real servers in use. It then kills
 keepalived and disables keepalived.service. If the two still differ after
 --timeout (15s by default), it says how, and keepalived keeps running. Without a
-keepalived, the command does nothing.`,
+keepalived, the command does nothing.
+
+A keepalived in a container or under another supervisor would be started again,
+so the command refuses it. Turn that restart off, then name it with --pid.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			res, err := run(cmd.Context(), c, pid)
 			if err != nil {
@@ -106,6 +109,44 @@ type handover struct {
 	parent     *os.Process // a pidfd, so no later signal reaches a process that has reused the PID
 	client     *api.Client
 	runDir     string // clusterd's
+	returns    bool   // keepalived is to replace clusterd
+	insisted   bool   // the user has named the process
+	others     []int  // the other keepaliveds on this host
+}
+
+func newHandover(c *cli.Session, k proc.Keepalived) (h *handover, err error) {
+	h = &handover{keepalived: k, client: api.NewClient(c.Socket), runDir: filepath.Dir(c.Socket)}
+	for _, other := range proc.Keepaliveds(0) {
+		h.others = append(h.others, other.PID)
+	}
+	h.parent, err = os.FindProcess(k.PID)
+	return h, err
+}
+
+// agreementLimit is how long two daemons may take to reach the same state, unless the user has set a timeout.
+func agreementLimit(timeout time.Duration, cfg *config.Config) time.Duration {
+	limit := defaultTimeout
+	for _, i := range cfg.Instances {
+		limit = max(limit, cfg.Global.StartupDelay.V+i.PreemptDelay.V+6*i.AdvertInt.V)
+	}
+	return cmp.Or(timeout, limit)
+}
+
+// refuseUnseen fails if clusterd sees another VRRP daemon that this command cannot find.
+func refuseUnseen(ctx context.Context, c *cli.Session) error {
+	ctx, cl, done := c.ClientFor(ctx, 3*time.Second) // a daemon that has just ended is still reported
+	defer done()
+	for {
+		own, err := cl.Node(ctx)
+		if err != nil || !seesOtherDaemon(own) {
+			return nil //nolint:nilerr // without clusterd nothing is known
+		}
+		if !pulse.Sleep(ctx, 100*time.Millisecond) {
+			return api.Errorf(api.CodeConflict, "another program runs VRRP on this host, but it is no keepalived "+
+				"that this command can see").WithHint("clusterctl status names it. If it is in a container, run " +
+				"take-over on the host")
+		}
+	}
 }
 
 func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
@@ -116,16 +157,24 @@ func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
 		return result{}, api.Errorf(api.CodeDenied, "take-over must signal keepalived").WithHint("run it as root")
 	}
 	k, err := find(c, pid)
+	switch {
+	case err == nil && k.PID == 0 && pid == 0:
+		err = refuseUnseen(ctx, c)
+	case err == nil && pid == 0:
+		err = refuseSupervised(ctx, k)
+	}
 	if err != nil || k.PID == 0 {
 		return result{Result: "unchanged"}, err
 	}
-	h := &handover{keepalived: k, client: api.NewClient(c.Socket), runDir: filepath.Dir(c.Socket)}
-	defer h.client.Close()
-	if h.parent, err = os.FindProcess(k.PID); err != nil {
+	h, err := newHandover(c, k)
+	if err != nil {
 		return result{}, err
 	}
-	limit := cmp.Or(c.Timeout, defaultTimeout)
-	own, err := h.awaitAgreement(ctx, limit)
+	defer h.client.Close()
+	h.insisted = pid != 0
+	theirs := beside.Config(k, config.Options{ShareChecks: true})
+	limit := agreementLimit(c.Timeout, theirs)
+	own, err := h.awaitAgreement(ctx, theirs, limit)
 	if err != nil {
 		h.withdraw()
 		return result{}, err
@@ -135,7 +184,7 @@ func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
 	if note, ours := noteOf(k.PID); ours && own.Standalone == "" {
 		err = h.makePlaceholder(ctx, note)
 	} else {
-		err = h.replace(ctx)
+		err = h.replace(ctx, theirs)
 	}
 	if err == nil {
 		h.awaitNoticed(ctx)
@@ -147,10 +196,10 @@ func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
 }
 
 // awaitAgreement waits until clusterd does all that keepalived does, and returns clusterd's status.
-func (h *handover) awaitAgreement(ctx context.Context, limit time.Duration) (*api.NodeStatus, error) {
+func (h *handover) awaitAgreement(ctx context.Context, theirs *config.Config, limit time.Duration) (*api.NodeStatus,
+	error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	theirs := beside.Config(h.keepalived, config.Options{ShareChecks: true})
 	var why error
 	for {
 		own, err := h.compare(ctx, theirs)
@@ -188,11 +237,21 @@ func (h *handover) compare(ctx context.Context, theirs *config.Config) (*api.Nod
 	}
 	var ofServices []string
 	if len(theirs.VirtualServers) > 0 && h.keepalived.Balances() { // not with -P
-		services, err := h.ownServices(ctx)
+		services, err := ownServices(ctx, h.client)
 		if err != nil {
 			return nil, err
 		}
 		ofServices = serviceDifferences(theirs, services)
+	}
+	if h.returns {
+		return own, cmp.Or(lacking(instances, own), differences(instances, ofServices, own))
+	}
+	if _, standsIn := noteOf(h.clusterd()); !standsIn { // which speaks both ways
+		for _, i := range instances {
+			if err := i.checkAuthentication(theirs); err != nil {
+				return nil, err
+			}
+		}
 	}
 	return own, differences(instances, ofServices, own)
 }

@@ -131,6 +131,10 @@ func (w *worker) Message(m supervisor.Message) {
 			w.readDrain()
 			w.loop.Step(w.serverOverrides())
 		})
+	case m.Kind == supervisor.KindState && m.Topic == topicGateways:
+		w.loop.Do(func() { w.hearGateways(m.Data) })
+	case m.Kind == supervisor.KindState:
+		w.loop.Post(node.Published{Member: m.Member, Topic: m.Topic, Data: m.Data})
 	case m.Kind == supervisor.KindCaught:
 		w.postRouting(announce.Synced{ID: m.ID})
 	case m.Kind == supervisor.KindMembers:
@@ -156,6 +160,8 @@ func (w *worker) Input(v any) {
 		w.loop.Flush()
 	case addrSet:
 		w.vips.here = v
+		w.path.tracker.Held(v.has)
+		w.path.probeAt = 0
 		w.loop.StatusChanged()
 		w.vipsChanged()
 	case loop.Hello:

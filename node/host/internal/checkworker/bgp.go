@@ -34,9 +34,8 @@ type bgp struct {
 	sessions routing.Sessions
 	reported []announce.Session // to the machine
 
-	suspended bool // as last given to the machine
-	watchers  loop.Task
-	stopping  bool
+	watchers loop.Task
+	stopping bool
 }
 
 func (w *worker) postRouting(ev announce.Event) { w.loop.Post(node.RoutingEvent{Event: ev}) }
@@ -67,7 +66,6 @@ func (w *worker) configureBGP(c *config.Config) {
 	b.sessions.Configure(clock.Instant(), b.cfg)
 	b.reported = nil
 	w.readDrain()
-	w.syncSuspended(func(ev node.Event) { w.machine.Step(clock.Instant(), ev) })
 	if w.bfd != nil {
 		w.bfd.ConfigureBGP(b.cfg)
 	}
@@ -98,14 +96,6 @@ func (w *worker) readDrain() {
 		on := slices.ContainsFunc(local.VIPOrders(list),
 			func(o node.VIPOrder) bool { return o.Node == w.cfg.Node && o.Drains() })
 		w.machine.Step(clock.Instant(), node.RoutingEvent{Event: announce.Drain{On: on}})
-	}
-}
-
-// syncSuspended passes it to step when this director stops or resumes serving VIPs.
-func (w *worker) syncSuspended(step func(node.Event)) {
-	if on := w.cfg.Suspended != nil && w.cfg.Suspended() != ""; on != w.bgp.suspended {
-		w.bgp.suspended = on
-		step(node.RoutingEvent{Event: announce.Suspend{On: on}})
 	}
 }
 
@@ -195,7 +185,6 @@ func (w *worker) sessionsChanged(entries []node.Entry) {
 func (w *worker) housekeepBGP() {
 	if b := &w.bgp; b.cfg != nil {
 		w.loop.Drain() // after a stall of this worker, the reports are still queued
-		w.syncSuspended(w.loop.Step)
 		w.sessionsChanged(b.sessions.Tick(clock.Instant()))
 		w.applyRoutes()
 	}

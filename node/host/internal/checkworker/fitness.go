@@ -29,6 +29,12 @@ func (w *worker) tellFitness() {
 			now.Update(instance, func(all *fitness.Facts) { all.Host.Add(f.Check) })
 		}
 	}
+	for _, t := range w.path.unserved {
+		if instance, known := w.path.instances[t.Addr()]; known {
+			now.Update(instance, func(all *fitness.Facts) { all.Ports.Add(t.String()) })
+		}
+	}
+	w.gateways.addTo(&now.Report, &w.path)
 	if w.fitness.sent != nil && reflect.DeepEqual(*w.fitness.sent, now) {
 		return
 	}

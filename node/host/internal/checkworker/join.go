@@ -2,7 +2,9 @@ package checkworker
 
 import (
 	"quorate/config"
+	"quorate/internal/dropin"
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/node/host/beside"
 	"quorate/node/host/proc"
 )
@@ -15,7 +17,7 @@ func (w *worker) lookAtKeepalived(c *config.Config) (ev node.KeepalivedBalances,
 		return ev, report
 	}
 	others, maintained := beside.Balancers(c)
-	if others == "" {
+	if others == "" && !dropin.HasPredecessor() {
 		return ev, report
 	}
 	b, err := w.cfg.OpenIPVS(w.cfg.Log)
@@ -41,5 +43,17 @@ func (w *worker) watchKeepalived() {
 			ev.Table = nil // it would be outdated by the next configuration
 		}
 		w.loop.Step(ev)
+	}
+}
+
+// syncSuspended passes it to step when the keepalived that this member follows is stopped or started.
+func (w *worker) syncSuspended(step func(node.Event)) {
+	if w.cfg.Suspended == nil {
+		return
+	}
+	if why := w.cfg.Suspended(); why != w.suspended {
+		w.suspended = why
+		step(node.Suspended{Why: why})
+		step(node.RoutingEvent{Event: announce.Suspend{On: why != ""}})
 	}
 }

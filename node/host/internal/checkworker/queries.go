@@ -70,6 +70,9 @@ func (w *worker) answer(q inquiry) {
 	if q.Examine || q.Evidence > 0 {
 		go w.answerHost(q, w.loop.Current())
 	}
+	if len(q.Tests) > 0 {
+		w.answerTests(q)
+	}
 	if q.SourceNAT {
 		go w.answerSourceNAT(q, w.loop.Current())
 	}

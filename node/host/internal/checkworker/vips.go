@@ -14,8 +14,8 @@ type addrSet map[netip.Addr]bool
 
 func (f addrSet) has(a netip.Addr) bool { return f[a] }
 
-// vips tracks which service addresses this host has. Only the status, queries and connection sync
-// depend on it.
+// vips tracks which service addresses this host has. Only the status, queries, data-path checks and
+// connection sync depend on it.
 type vips struct {
 	all       []netip.Addr     // the VIPs of all vrrp_instances
 	active    []netip.Addr     // the active-active VIPs
@@ -50,7 +50,8 @@ func (w *worker) watchVIPs(c *config.Config) {
 	v.active = c.Cluster.ActiveVIPs()
 	w.vipsChanged()
 	list := slices.Concat(v.all, v.unmanaged)
-	v.watched = (w.cfg.Conn != nil || w.cfg.Alone) && len(c.VirtualServers)+len(c.Cluster.Probes) > 0 && len(list) > 0
+	matters := len(c.VirtualServers)+len(c.Cluster.Probes) > 0 || w.cfg.Clustered() && c.Cluster.ChecksPath()
+	v.watched = (w.cfg.Conn != nil || w.cfg.Alone) && matters && len(list) > 0
 	if !v.watched {
 		return
 	}

@@ -20,6 +20,7 @@ import (
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/reach"
 	"quorate/node/host/internal/report"
+	"quorate/node/host/internal/syncjournal"
 	"quorate/node/host/internal/syncpipe"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/numbers"
@@ -41,7 +42,8 @@ const ipvsStop = 3 * time.Second // for removing the services at shutdown
 
 // worker implements loop.Handler.
 type worker struct {
-	joined proc.Others // the keepaliveds, while one of them maintains some of the services
+	suspended string      // as last given to the machine
+	joined    proc.Others // the keepaliveds, while one of them maintains some of the services
 
 	cfg     Config
 	loop    *loop.Loop
@@ -53,6 +55,7 @@ type worker struct {
 	sync       *syncpipe.Manager // nil without a cluster
 	vips       vips
 	path       dataPath
+	gateways   gateways
 	fitness    fitnessReport
 	bgp        bgp
 	checkpoint node.RememberServices
@@ -115,7 +118,7 @@ func (w *worker) openKernel() {
 		HasSibling: beside.HasSibling})
 	if w.cfg.Clustered() {
 		w.sync = syncpipe.New(w.loop.Context(), syncpipe.Config{Log: w.cfg.Log, Conn: w.cfg.Conn,
-			Do: w.loop.Do, Table: w.table, SetCondition: w.report.SetCondition,
+			Do: w.loop.Do, Table: w.table, Shelf: syncjournal.NewShelf(supervisor.InheritedShelf()), SetCondition: w.report.SetCondition,
 			OpenIPVS: w.cfg.OpenIPVS, Namespace: w.cfg.IPVSNamespace})
 	}
 }
@@ -162,12 +165,14 @@ func (w *worker) Configure(c *config.Config) {
 	w.prober.sources = probe.NewSources(c)
 	w.watchVIPs(c)
 	w.path.configure(c)
+	w.syncSuspended(func(ev node.Event) { w.machine.Step(clock.Instant(), ev) })
 	w.configureBGP(c)
 }
 
 // Status returns the worker's part of the status.
 func (w *worker) Status() (st supervisor.Status) {
 	st.Services, st.Counts = w.machine.Status(w.vips.here.has)
+	st.Probes = w.path.tracker.Probes()
 	if st.BGP = w.machine.Routing(); st.BGP != nil {
 		st.BGP.Sessions = w.bgp.sessions.List() // includes neighbors that the bgp worker has not reported yet
 	}
@@ -176,8 +181,8 @@ func (w *worker) Status() (st supervisor.Status) {
 
 // Conditions returns the machine's conditions.
 func (w *worker) Conditions(now time.Duration) []node.Condition {
-	return slices.Concat(w.machine.Conditions(now), w.vips.missing, w.path.tracker.Conditions(), w.path.findings,
-		w.bgp.sessions.Conditions(now))
+	return slices.Concat(w.machine.Conditions(now), w.vips.missing, w.path.probeConditions(), w.path.findings,
+		w.gateways.conditions(), w.bgp.sessions.Conditions(now))
 }
 
 // Stopping prepares for the machine's shutdown.
@@ -218,9 +223,11 @@ func (w *worker) Housekeep() {
 		w.sync.Housekeep()
 	}
 	w.watchKeepalived()
+	w.syncSuspended(w.loop.Step)
 	w.saveCheckpoint()
 	w.vips.findMissing()
 	w.watchDataPath()
+	w.watchGateways()
 	if w.fitness.sent == nil {
 		w.tellFitness()
 	}

@@ -6,6 +6,9 @@
 // replies. The new owner's ICMP echo reply to 224.0.0.1 makes it drop client packets too. keepalived
 // sends no such reply.
 //
+// Every forwarded packet passes the IP hooks. So on a director whose VIPs serve only IPVS, the fence
+// stops ARP and neighbour discovery alone, and needs no IP hook for IPv4 (exposure.go).
+//
 // The prerouting hook tells the input hook by the packet priority that the heartbeat is missing. Client
 // packets pass the fence on evidence if something resets their priority in between, as a VLAN on top of a
 // bridge does with net.bridge.bridge-nf-filter-vlan-tagged=1. Leases do not depend on the priority.

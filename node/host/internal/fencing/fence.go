@@ -12,6 +12,7 @@ import (
 
 	"quorate/config"
 	"quorate/node"
+	"quorate/node/host/clock"
 	"quorate/node/host/internal/advert"
 	"quorate/node/host/internal/nft"
 )
@@ -25,6 +26,8 @@ type Host struct {
 	Condition func(key string, c node.Condition)
 	Idle      func() bool                // no address change is queued or under way
 	VIPs      func() map[netip.Addr]bool // all VIPs of the configuration
+	// Remains returns the addresses that are still to be removed from the host, including those of a previous worker.
+	Remains func() map[netip.Addr]bool
 	// Held returns the VIPs that this daemon holds, and whether it is the only VRRP daemon on this host.
 	Held func() (vips []netip.Addr, alone bool)
 }
@@ -42,10 +45,13 @@ type Fencer struct {
 	dirty  bool // want has to be applied
 	lease  leaseFence
 
-	requests chan *nft.FenceSpec // nil removes the tables
-	idle     chan struct{}       // closed when the last request is done
-	busy     bool                // a request is under way
-	applied  *nft.FenceSpec      // nil: no tables
+	balancer balancer
+	exposed  exposure
+
+	requests chan request
+	idle     chan struct{}  // closed when the last request is done
+	busy     bool           // a request is under way
+	applied  *nft.FenceSpec // nil: no tables
 
 	verifying bool
 	verifyAt  time.Duration
@@ -91,6 +97,8 @@ func (f *Fencer) Configure(c *config.Config, clustered bool) {
 	if clustered {
 		next.Lifetimes = leaseLifetimes(c)
 	}
+	f.balancer = balancerOf(c, len(next.Lifetimes) > 0)
+	next.NeighboursOnly = f.balancer.is && f.balancer.whole == ""
 	needed := slices.ContainsFunc(c.Instances, func(i *config.Instance) bool { return c.Cluster.Fences(i.Name) })
 	f.dirty = f.dirty || needed != f.needed || !reflect.DeepEqual(next, f.want)
 	f.want, f.needed, f.inUse = next, needed, true
@@ -133,6 +141,7 @@ func (f *Fencer) Sync() {
 	}
 	f.dirty = false
 	if spec := f.want; f.needed {
+		spec.NeighboursOnly = spec.NeighboursOnly && f.exposed.why == ""
 		f.request(&spec)
 	} else {
 		f.request(nil)
@@ -144,27 +153,35 @@ func (f *Fencer) knowsLifetimes() bool {
 	return f.applied != nil && len(f.applied.Lifetimes) > 0 && slices.Equal(f.applied.Lifetimes, f.want.Lifetimes)
 }
 
+type request struct {
+	spec     *nft.FenceSpec // nil removes the tables
+	balancer balancer
+}
+
 func (f *Fencer) request(spec *nft.FenceSpec) {
 	if f.requests == nil {
-		f.requests, f.idle = make(chan *nft.FenceSpec, 1), make(chan struct{})
+		f.requests, f.idle = make(chan request, 1), make(chan struct{})
 		go f.work()
 	}
 	f.busy = true
-	f.requests <- spec
+	f.requests <- request{spec, f.balancer}
 }
 
 func (f *Fencer) work() {
 	defer close(f.idle)
-	for spec := range f.requests {
+	for r := range f.requests {
 		var err error
+		spec, exposed := r.spec, r.exposure()
 		if spec == nil {
 			_ = nft.RemoveFence() // it fails only where there can be no tables
 		} else {
+			spec.NeighboursOnly = spec.NeighboursOnly && exposed == ""
 			err = f.kernel.Apply(*spec)
 		}
 		passesNAT := spec != nil && err == nil && f.kernel.PassesNAT()
 		f.host.Do(func() {
 			f.reportNAT(passesNAT)
+			f.dirty = f.exposed.note(clock.Instant(), exposed) && exposed == "" || f.dirty
 			f.done(spec, err)
 		})
 	}
@@ -183,6 +200,7 @@ func (f *Fencer) done(spec *nft.FenceSpec, err error) {
 		return
 	}
 	f.lacks = false
+	f.logScope(spec)
 	if f.gone {
 		f.gone = false
 		f.host.Report(node.Entry{Event: node.EventVRRPRepair, Warn: true, Repaired: "firewall",

@@ -166,8 +166,15 @@ func (f *Fencer) Settle() {
 	f.verify()
 	f.reclaim()
 	if l := &f.lease; len(l.released) > 0 && f.knowsLifetimes() && f.host.Idle() {
+		remains, staying := f.host.Remains(), map[netip.Addr]bool{}
+		for _, a := range l.addrs { // a restarted worker leaves its VIPs in place while it waits for a lease
+			if l.released[a] && remains[a] {
+				staying[a] = true
+				delete(l.released, a)
+			}
+		}
 		f.check(f.kernel.Free(sortedAddrs(l.released)))
-		clear(l.released)
+		l.released = staying
 	}
 }
 

@@ -20,13 +20,17 @@ func (f *Fencer) verify() {
 		return
 	}
 	f.verifying, f.verifyAt = true, now+verifyEvery
+	installed := request{spec, f.balancer}
 	go func() {
-		err := f.kernel.Verify()
+		err, exposed := f.kernel.Verify(), installed.exposure()
 		f.host.Do(func() {
 			f.verifying = false
 			switch {
 			case errors.Is(err, nft.ErrNoFence) && f.applied == spec:
 				f.check(err)
+				f.Sync()
+			case f.applied == spec && f.exposed.note(clock.Instant(), exposed):
+				f.dirty = true
 				f.Sync()
 			case err != nil:
 				f.host.Log.Debug("cannot verify the nftables fence", "error", err)

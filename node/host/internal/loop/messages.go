@@ -63,8 +63,6 @@ func (l *Loop) Receive(m supervisor.Message) {
 		if cfg, ok := l.loader.stage(m.Generation); ok {
 			l.Post(node.Stage{Config: cfg})
 		}
-	case m.Kind == supervisor.KindState:
-		l.Post(node.Published{Member: m.Member, Topic: m.Topic, Data: m.Data})
 	case m.Kind == supervisor.KindHello:
 		l.Do(l.hello)
 	case m.Kind != supervisor.KindAsk:

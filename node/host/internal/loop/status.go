@@ -44,6 +44,11 @@ func (l *Loop) snapshot() func() []supervisor.Message {
 	for i := range st.Heard {
 		st.Heard[i].First, st.Heard[i].Last = clock.Wall(st.Heard[i].FirstAt), clock.Wall(st.Heard[i].LastAt)
 	}
+	for i, p := range st.Probes {
+		if p.At != 0 {
+			st.Probes[i].Time = clock.Wall(p.At)
+		}
+	}
 	if st.BGP != nil {
 		for i, r := range st.BGP.Routes {
 			st.BGP.Routes[i].Since = clock.Wall(r.SinceAt)
@@ -52,7 +57,7 @@ func (l *Loop) snapshot() func() []supervisor.Message {
 	head := supervisor.Message{Worker: l.cfg.Name, PID: os.Getpid(), Generation: l.generation,
 		Late: l.lateness.Max(clock.Instant()), Spare: st.Spare, Keys: st.Keys, ARPs: st.ARPs,
 		Counts:   st.Counts,
-		Trackers: st.Trackers, BGP: st.BGP}
+		Trackers: st.Trackers, Probes: st.Probes, BGP: st.BGP}
 	return func() []supervisor.Message {
 		return supervisor.SplitStatus(head, st.Instances, st.Services, conditions, st.Heard...)
 	}

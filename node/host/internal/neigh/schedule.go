@@ -201,7 +201,7 @@ func (n *Schedule) probeLater(p Target, now time.Duration) {
 		at = max(at, last.at+last.pause)
 	}
 	if was := n.pending[p.Key]; was != nil {
-		if was.at <= at {
+		if was.Target = p; was.at <= at { // the interface may have a new MAC address
 			return
 		}
 		was.dead = true // replace the periodic probe by an earlier one

@@ -129,3 +129,17 @@ func TestAskPace(t *testing.T) {
 		t.Errorf("asked %v, want %v", got, want)
 	}
 }
+
+// A bond that changes its card while a probe is pending must not probe with the old card's address.
+func TestProbeHasTheLatestMAC(t *testing.T) {
+	n, ready := NewSchedule(), func(Address) bool { return true }
+	p := Target{Key: Address{Dev: "bond0", Addr: netip.MustParseAddr("10.0.0.1")}, Segment: "bond0"}
+	for k := range byte(2) {
+		p.MAC[5] = k
+		n.Announce(p)
+		n.Next(time.Second+time.Duration(k)*time.Millisecond, ready)
+	}
+	if b, _ := n.Next(time.Minute, ready); !slices.Equal(b.Probe, []Target{p}) {
+		t.Errorf("got %v, want %v", b.Probe, p)
+	}
+}

@@ -139,8 +139,11 @@ func reclaimFrom(c *nftables.Conn, fence *nftables.Table, suffix string, vips []
 	if !silences && (needed || !alone) {
 		return false, nil
 	}
-	if beats, err := c.GetSetElements(&nftables.Set{Table: fence, Name: "running"}); err != nil || len(beats) > 0 {
-		return true, err
+	for _, t := range tables[:2] { // an inet table without hooks gets no heartbeat
+		beats, err := c.GetSetElements(&nftables.Set{Table: t, Name: "running"})
+		if _, missing := c.ListTableOfFamily(t.Name, t.Family); missing == nil && (err != nil || len(beats) > 0) {
+			return true, err
+		}
 	}
 	change, err := fenceTransaction()
 	if err != nil {

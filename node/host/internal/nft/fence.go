@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,17 @@ type FenceSpec struct {
 	Heartbeat time.Duration
 	// Lifetimes are the values that Fence.Keep accepts. Empty: there is no timed fence.
 	Lifetimes []time.Duration
+	// NeighboursOnly limits the fence on evidence to ARP and neighbour discovery, so that forwarded packets
+	// pass fewer hooks. With leases it has no effect.
+	NeighboursOnly bool
+}
+
+// dropsPackets reports whether the fence stops clients' packets.
+func (s FenceSpec) dropsPackets() bool { return !s.NeighboursOnly || len(s.Lifetimes) > 0 }
+
+// hooksIP reports whether the inet table has any hook.
+func (s FenceSpec) hooksIP() bool {
+	return s.dropsPackets() || slices.ContainsFunc(s.VIPs, netip.Addr.Is6)
 }
 
 // command is the payload of a control packet: a lifetime in milliseconds, or one of the constants.
@@ -93,11 +105,11 @@ func (f *Fence) Close() {
 // another version or from a saved ruleset are replaced. Apply may run concurrently with the other
 // methods, but not with itself.
 func (f *Fence) Apply(spec FenceSpec) error {
-	err := f.sendIP(commandProbe, localhost4)
-	if err != nil && !errors.Is(err, ErrNoFence) {
+	replace, err := f.findsStrangers()
+	if err != nil {
 		return err
 	}
-	replace, d := err != nil || lacksControl(), f.dialect
+	d := f.dialect
 	l, err := d.install(spec, replace)
 	if errors.Is(err, unix.ENOENT) && !d.passesNAT { // the kernel's answer to an unknown expression
 		d = dialect{style: f.style, passesNAT: true}
@@ -109,6 +121,20 @@ func (f *Fence) Apply(spec FenceSpec) error {
 	f.dialect = d
 	f.installed.Store(l)
 	return nil
+}
+
+// findsStrangers reports whether the kernel's tables, if there are any, cannot be updated in place.
+func (f *Fence) findsStrangers() (bool, error) {
+	rules, known := rulesOf(part{nftables.TableFamilyINet, "output"})
+	if known && len(rules) == 0 { // the inet table has no hooks, or is missing
+		rules, _ = rulesOf(part{nftables.TableFamilyARP, "input"})
+		return !consumesControl(rules), nil
+	}
+	err := f.sendIP(commandProbe, localhost4)
+	if err != nil && !errors.Is(err, ErrNoFence) {
+		return false, err
+	}
+	return known && !consumesControl(rules) || errors.Is(err, ErrNoFence), nil
 }
 
 // install is installFence, and changes d to timeoutSets if the kernel needs that.
@@ -173,11 +199,15 @@ func Alive() (list []netip.Addr) {
 // send sends one control packet per address and table. The address is the packet's source, because
 // nft can load a saved rule only if its set key is a typed header field.
 func (f *Fence) send(c command, list []netip.Addr) error {
+	l := f.installed.Load()
 	for _, a := range list {
 		if a.Is4() {
 			if err := f.sendARP(c, a); err != nil {
 				return err
 			}
+		}
+		if l != nil && !l.hooksIP {
+			continue
 		}
 		if err := f.sendIP(c, a); err != nil {
 			return err

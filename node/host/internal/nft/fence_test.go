@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"bytes"
 	"errors"
 	"net/netip"
 	"os/exec"
@@ -152,5 +153,38 @@ func TestFenceWithoutNFTables(t *testing.T) {
 		case <-time.After(10 * time.Second):
 			t.Errorf("%s hangs", name)
 		}
+	}
+}
+
+// TestFenceChangesHooks: the hooks come and go in place, and a new worker keeps the heartbeat of tables without any.
+func TestFenceChangesHooks(t *testing.T) {
+	testenv.Need(t, "nft")
+	if !hosttest.InNetns(t) {
+		return
+	}
+	v4, v6 := netip.MustParseAddr("10.9.0.100"), netip.MustParseAddr("2001:db8::1")
+	for k, c := range []struct {
+		spec  FenceSpec
+		hooks int
+	}{
+		{FenceSpec{VIPs: []netip.Addr{v4}}, 3},
+		{FenceSpec{VIPs: []netip.Addr{v4}, NeighboursOnly: true}, 0},
+		{FenceSpec{VIPs: []netip.Addr{v4, v6}, NeighboursOnly: true}, 2},
+		{FenceSpec{NeighboursOnly: true}, 0},
+		{FenceSpec{VIPs: []netip.Addr{v4}, NeighboursOnly: true, Lifetimes: []time.Duration{time.Minute}}, 3},
+	} {
+		f, err := OpenFence()
+		hosttest.Must(t, err)
+		c.spec.Heartbeat = time.Hour
+		hosttest.Must(t, f.Apply(c.spec))
+		if beats := fenceSet(t, nftables.TableFamilyARP, "running"); k > 0 && len(beats) == 0 {
+			t.Errorf("%+v: the heartbeat is lost", c.spec)
+		}
+		hosttest.Must(t, errors.Join(f.Heartbeat(true), f.Verify()))
+		out, err := exec.Command("nft", "list", "table", "inet", FenceTable).CombinedOutput()
+		if err != nil || bytes.Count(out, []byte(" hook ")) != c.hooks {
+			t.Errorf("%+v: %v, want %d hooks in\n%s", c.spec, err, c.hooks, out)
+		}
+		f.Close()
 	}
 }

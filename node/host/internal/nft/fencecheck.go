@@ -22,6 +22,7 @@ func (p part) table() *nftables.Table {
 type layout struct {
 	rules    map[part]int // of each chain
 	elements map[part]int // of each set that only transactions change
+	hooksIP  bool         // see FenceSpec
 	// intactAt is the ruleset's generation at which all of it was last found, or 0.
 	intactAt uint32
 }
@@ -83,13 +84,16 @@ func hasGuard(r *nftables.Rule, inverted bool) bool {
 	})
 }
 
-// lacksControl reports whether the inet table has no rule that could consume a control packet. It
-// returns false if the table cannot be read.
-func lacksControl() bool {
+// consumesControl reports whether a chain has a rule that could consume a control packet.
+func consumesControl(rules []*nftables.Rule) bool {
+	return slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return hasGuard(r, true) })
+}
+
+// rulesOf returns the rules of a chain. A missing one has none.
+func rulesOf(p part) (rules []*nftables.Rule, known bool) {
 	c, err := nftables.New()
-	if err != nil {
-		return false
+	if err == nil {
+		rules, err = c.GetRules(p.table(), &nftables.Chain{Name: p.name})
 	}
-	rules, err := c.GetRules(part{family: nftables.TableFamilyINet}.table(), &nftables.Chain{Name: "output"})
-	return err == nil && !slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return hasGuard(r, true) })
+	return rules, err == nil
 }

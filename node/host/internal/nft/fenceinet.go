@@ -43,17 +43,22 @@ func (b *fenceBuilder) inet() {
 		neigh.ICMPEchoReply, ip4Source, ip4Dest, neigh.AllHosts}
 	v6 := ipVersion{b.vipSets(true), equals(ipFamily, unix.NFPROTO_IPV6), neigh.ProtocolICMPv6,
 		neigh.NeighbourAdvertisement, ip6Source, ip6Dest, neigh.AllNodes}
-	ch := inetChains{b.chain("prerouting", nftables.ChainHookPrerouting),
-		b.chain("input", nftables.ChainHookInput), b.chain("output", nftables.ChainHookOutput),
-		b.chain("untrack", nil)}
-	if !b.passesNAT {
+	if !b.spec.hooksIP() {
+		return
+	}
+	ch := inetChains{pre: b.chain("prerouting", nftables.ChainHookPrerouting),
+		out: b.chain("output", nftables.ChainHookOutput), untrack: b.chain("untrack", nil)}
+	if b.spec.dropsPackets() {
+		ch.in = b.chain("input", nftables.ChainHookInput)
+	}
+	if b.spec.dropsPackets() && !b.passesNAT {
 		// Once the VIP is removed, this host may route to it, and its firewall then needs connection tracking.
 		// Many kernels find an address in a VRF only together with its interface.
 		b.rule(ch.untrack, toLocalAddress(false), untrack())
 		b.rule(ch.untrack, toLocalAddress(true), untrack())
 	}
 
-	// A forwarded packet passes all three hooks, so each lets it leave early.
+	// A forwarded packet passes every hook, so each lets it leave early.
 	// IANA has numbered TCP, UDP and both kinds of IP tunnel below ICMPv6.
 	var remote terms
 	if b.timed() {
@@ -71,11 +76,16 @@ func (b *fenceBuilder) inet() {
 	if len(b.spec.VIPs) == 0 {
 		return
 	}
-	b.rule(ch.pre, inSet(b.runningKey, b.running), accept())
-	b.rule(ch.pre, equals(packetPriority, number(0)...), b.notRestored(), setMeta(packetPriority, suspect))
-	b.rule(ch.in, equals(packetPriority, number(0)...), accept())
-	b.evidenceFence(ch, v4, successors)
-	b.evidenceFence(ch, v6, successors)
+	if b.spec.dropsPackets() {
+		b.rule(ch.pre, inSet(b.runningKey, b.running), accept())
+		b.rule(ch.pre, equals(packetPriority, number(0)...), b.notRestored(), setMeta(packetPriority, suspect))
+		b.rule(ch.in, equals(packetPriority, number(0)...), accept())
+		b.evidenceFence(ch, v4, successors)
+		b.evidenceFence(ch, v6, successors)
+	} else {
+		b.rule(ch.pre, differs(ipProtocol, neigh.ProtocolICMPv6), accept())
+		b.noteSuccessor(ch, v6, successors)
+	}
 	b.dropDiscovery(ch.out, v6, slices.Concat(inSet(v6.source, v6.lost), b.daemonDead()))
 }
 
@@ -86,12 +96,17 @@ func (b *fenceBuilder) timedFence(ch inetChains, v ipVersion) {
 	b.rule(ch.out, isLoopback(outDevice), expired, drop()) // NAT of a local client's packets precedes prerouting
 }
 
-func (b *fenceBuilder) evidenceFence(ch inetChains, v ipVersion, successors *nftables.Set) {
+// noteSuccessor adds a VIP to "lost" when another host announces it.
+func (b *fenceBuilder) noteSuccessor(ch inetChains, v ipVersion, successors *nftables.Set) {
 	group := neigh.MulticastMAC(v.allHosts)
 	// The host's own multicast packets are looped back without an Ethernet header, and do not match.
 	b.rule(ch.pre, v.is, equals(v.dest, v.allHosts.AsSlice()...), equals(ipProtocol, v.icmp),
 		equals(icmpType, v.announcement), fromEthernet(), equals(etherDest, group[:]...),
 		inSet(v.source, v.held), b.daemonDead(), addToSet(v.source, v.lost), addToSet(etherSource, successors))
+}
+
+func (b *fenceBuilder) evidenceFence(ch inetChains, v ipVersion, successors *nftables.Set) {
+	b.noteSuccessor(ch, v, successors)
 	// This host may be a real server of its successor, so forwarded and tunnelled packets pass.
 	b.dropIncoming(ch, slices.Concat(v.is, inSet(v.dest, v.lost), fromEthernet(),
 		notInSet(etherSource, successors), b.daemonDead()))

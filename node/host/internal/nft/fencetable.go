@@ -21,6 +21,8 @@ import (
 //     running daemon is never fenced.
 //   - On time, for leases: the host answers for a VIP in "fenced" only while it is also in "alive".
 //
+// With FenceSpec.NeighboursOnly, the inet table drops no client packets, and has hooks only for IPv6 VIPs.
+//
 // One table in the netdev family could see both ARP and IP, but its chain would name a device, and
 // a saved ruleset then fails to load at boot, before bonds and VLANs exist. The two tables share no
 // set, so an IPv4 VIP is announced to each of them: see neigh.Sender.AnnounceTakeover.
@@ -83,18 +85,25 @@ func installFence(spec FenceSpec, d dialect, replace bool) (*layout, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{rules: map[part]int{}, elements: map[part]int{}}
+	l := &layout{rules: map[part]int{}, elements: map[part]int{}, hooksIP: spec.hooksIP()}
+	var existing []*nftables.Chain
+	if !replace {
+		if existing, err = c.ListChainsOfTableFamily(nftables.TableFamilyINet); err != nil {
+			return nil, err
+		}
+	}
 	for _, family := range fenceFamilies {
 		t := c.AddTable(&nftables.Table{Name: OwnName(FenceTable), Family: family})
 		if replace {
 			c.DelTable(t)
 			c.AddTable(t)
 		}
-		b := fenceBuilder{c: c, t: t, spec: spec, dialect: d, layout: l}
+		b := fenceBuilder{c: c, t: t, spec: spec, dialect: d, layout: l, hooked: map[string]bool{}}
 		if family == nftables.TableFamilyARP {
 			b.arp()
 		} else {
 			b.inet()
+			b.unhook(existing)
 		}
 		if b.err != nil {
 			return nil, b.err
@@ -122,6 +131,7 @@ type fenceBuilder struct {
 	spec FenceSpec
 	dialect
 	layout *layout
+	hooked map[string]bool // the base chains
 	err    error
 
 	lastSet    uint32
@@ -161,10 +171,22 @@ func (b *fenceBuilder) chain(name string, hook *nftables.ChainHook) *nftables.Ch
 	if hook != nil {
 		priority := nftables.ChainPriority(fencePriority)
 		ch.Type, ch.Hooknum, ch.Priority = nftables.ChainTypeFilter, hook, &priority
+		b.hooked[name] = true
 	}
 	b.c.AddChain(ch)
 	b.c.FlushChain(ch)
 	return ch
+}
+
+// unhook deletes the table's base chains that are no longer needed, because even an empty one costs every packet.
+func (b *fenceBuilder) unhook(existing []*nftables.Chain) {
+	for _, ch := range existing {
+		if ch.Table.Name == b.t.Name && ch.Hooknum != nil && !b.hooked[ch.Name] {
+			unused := &nftables.Chain{Table: b.t, Name: ch.Name}
+			b.c.FlushChain(unused)
+			b.c.DelChain(unused)
+		}
+	}
 }
 
 func (b *fenceBuilder) rule(ch *nftables.Chain, parts ...terms) {

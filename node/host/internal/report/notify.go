@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"quorate/internal/dropin"
 	"quorate/node"
 	"quorate/node/host/notify"
 )
@@ -30,9 +31,17 @@ func (r *Reporter) ScriptResult(v notify.Notified) {
 		r.keep(key, node.Condition{Kind: entry.Event, Subject: v.Instance,
 			Text: fmt.Sprintf("the notify script %s for %s failed: %s", v.Script, v.State, v.Detail),
 			Todo: cmp.Or(v.Refusal.Remedy(), "fix the script") + ". clusterd does not retry the " +
-				"script; if it is still needed, run it by hand"})
+				"script; if it is still needed, run it by hand. To end this message: " + reloadCommand()})
 	}
 	r.Event(entry)
+}
+
+// reloadCommand applies the running configuration again, which ends the conditions about notify scripts.
+func reloadCommand() string {
+	if dropin.Current().AsKeepalived() {
+		return "systemctl reload keepalived"
+	}
+	return "systemctl reload clusterd"
 }
 
 // trackSlow keeps one remark in status for each instance that has slow notify scripts running.

@@ -134,8 +134,12 @@ func TestNotifyRemedy(t *testing.T) {
 	} {
 		r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
 		r.ScriptResult(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: "no", Refusal: why, Failed: true})
+		want += ". To end this message: systemctl reload clusterd"
 		if now := r.Conditions(); len(now) != 1 || now[0].Todo != want {
 			t.Errorf("%v: %+v, want %q", why, now, want)
+		}
+		if r.DropOutdated(&config.Config{}); len(r.Conditions()) > 0 {
+			t.Errorf("%v: the message outlasts a reload", why)
 		}
 	}
 }

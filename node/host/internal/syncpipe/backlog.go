@@ -16,6 +16,8 @@ const (
 	// restarted cluster worker gets them again.
 	retention   = 5 * time.Second
 	maxBuffered = 8 << 20
+	// Entries that may not have reached the log are kept for longer.
+	unsettledRetention = maxDowntime
 )
 
 // backlog buffers the kernel's recent updates.
@@ -26,6 +28,8 @@ type backlog struct {
 	waiting     int // bytes not sent
 	size        int // bytes of all
 	seq         uint64
+	// Positions, see flows.Settled: the batches behind needed are unsettled, unless it is 0.
+	needed, dropped uint64
 }
 
 type batch struct {
@@ -60,6 +64,7 @@ func (h *backlog) dropFirst() {
 		h.ahead -= size
 	}
 	h.size -= size
+	h.dropped = max(h.dropped, h.list[0].conns.Position)
 	h.taken, h.sent = max(0, h.taken-1), max(0, h.sent-1)
 	h.list[0] = batch{}
 	h.list = h.list[1:]
@@ -67,12 +72,19 @@ func (h *backlog) dropFirst() {
 
 // trim drops acknowledged batches that are older than retention.
 func (h *backlog) trim(now time.Duration) {
-	for h.taken > 0 && now-h.list[0].at > retention {
+	for h.taken > 0 && now-h.list[0].at > h.retention(h.list[0]) {
 		h.dropFirst()
 	}
 	if len(h.list) == 0 {
 		h.list = nil
 	}
+}
+
+func (h *backlog) retention(b batch) time.Duration {
+	if h.needed != 0 && b.conns.Position > h.needed {
+		return unsettledRetention
+	}
+	return retention
 }
 
 func (h *backlog) unsent() bool { return h.sent < len(h.list) }

@@ -13,12 +13,13 @@ import (
 
 // read forwards the kernel's updates.
 func (p *pipe) read(ctx context.Context) error {
+	journal := p.resumption.journal // it does not change while the pipe runs
 	for buf := make([]byte, 0, readSize); ; {
 		b, count, err := p.conns.Read(buf)
 		if err != nil {
 			return err
 		}
-		p.forward(b, count, false)
+		p.forwardAt(b, count, flows.Heard{Position: journal.Position()})
 		p.forwardMarker(p.conns.Marked())
 		if count > busyRead && len(b) < readSize/2 {
 			pulse.Sleep(ctx, batchDelay)
@@ -28,7 +29,13 @@ func (p *pipe) read(ctx context.Context) error {
 
 // forward queues kernel entries for the cluster worker, except those that no other director needs.
 func (p *pipe) forward(b []byte, count int, scanned bool) {
-	h := flows.Heard{Scanned: scanned, Entries: make([]byte, 0, len(b))}
+	p.forwardAt(b, count, flows.Heard{Scanned: scanned})
+}
+
+// forwardAt is forward, and adds the entries to h.
+func (p *pipe) forwardAt(b []byte, count int, h flows.Heard) {
+	scanned := h.Scanned
+	h.Entries = make([]byte, 0, len(b))
 	var renewed flows.Inject
 	foreign := 0
 	known, m, now := p.known.Load(), connsync.Entries(b, count), clock.Instant()

@@ -21,6 +21,7 @@ import (
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/ipvstable"
 	"quorate/node/host/internal/syncdaemon"
+	"quorate/node/host/internal/syncjournal"
 	"quorate/node/host/netns"
 	"quorate/node/host/supervisor"
 )
@@ -34,6 +35,7 @@ type Config struct {
 	OpenIPVS     func(*slog.Logger) (ipvs.Backend, error)
 	Namespace    string // of IPVS; empty: the current one
 	Table        *ipvstable.Queue
+	Shelf        *syncjournal.Shelf
 }
 
 // Manager runs the kernel's sync daemons on lo, and a pipe between them and the cluster worker. Its
@@ -55,8 +57,9 @@ type Manager struct {
 	owed  bool            // off has not been sent yet
 	ended <-chan struct{} // closed when the last pipe has ended
 
-	opened   time.Duration // when the pipe was
-	failures int           // of pipes, since one last worked
+	undisturbed bool          // both daemons run as the previous worker left them
+	opened      time.Duration // when the pipe was
+	failures    int           // of pipes, since one last worked
 }
 
 // New returns an idle Manager. Its pipes end with ctx.
@@ -87,7 +90,7 @@ func (f *Manager) clean() {
 	})
 }
 
-func (f *Manager) open() (kernelConns, error) {
+func (f *Manager) open(j *syncjournal.Journal) (kernelConns, error) {
 	b, err := f.cfg.OpenIPVS(f.cfg.Log)
 	if err != nil {
 		return nil, err
@@ -98,7 +101,11 @@ func (f *Manager) open() (kernelConns, error) {
 	}
 	k := &syncConns{table: b, counters: counters, in: f.in}
 	err = f.in(func() error {
-		k.Sync, err = kernel.OpenSync()
+		if j == nil {
+			k.Sync, err = kernel.OpenSync()
+		} else {
+			k.Sync, j.Socket, err = kernel.OpenSyncWith(j.Socket, j.Receive)
+		}
 		return err
 	})
 	if err != nil {
@@ -229,7 +236,9 @@ func (f *Manager) daemonsUpdated(r syncdaemon.Result) {
 	}
 	if err == nil && !f.runs {
 		f.kept = r.Started < len(r.Want) // an upgrade may restart the master daemon with other settings
+		f.undisturbed = true
 	}
+	f.undisturbed = f.undisturbed && r.Started == 0
 	if p := f.pipe; p != nil {
 		if r.Started > 0 {
 			f.cfg.Log.Warn("restarted a sync daemon of the kernel, which another program had stopped")
@@ -258,12 +267,18 @@ func (f *Manager) start() {
 	if f.pipe != nil || !f.runs || f.host == nil {
 		return
 	}
-	c, err := f.open()
+	r := f.openJournal()
+	c, err := f.open(r.journal)
 	if err != nil {
+		if r.journal != nil {
+			_, _ = r.journal.Socket.Close(), r.journal.Close()
+		}
 		f.stop(err.Error())
 		return
 	}
+	f.shelve(r)
 	f.pipe, f.off, f.owed = newPipe(f.cfg.Conn, c), "", false
+	f.pipe.resumption, f.pipe.heard.needed = r, r.Settled.Position
 	f.opened = clock.Instant()
 	f.pipe.known.Store(f.want.Known)
 	f.pipe.setActive(f.host.Active)
@@ -295,6 +310,7 @@ func (f *Manager) stop(why string) {
 }
 
 func (f *Manager) end() {
+	f.shelve(resumption{})
 	if f.pipe != nil {
 		// The pipe deletes its private service as it ends, and any deletion can make the kernel close the
 		// connections of removed real servers. So it ends after the table changes that are queued.
@@ -364,6 +380,7 @@ func (f *Manager) SetVIPs(moving, active []netip.Addr, here map[netip.Addr]bool)
 	}
 	if f.pipe != nil {
 		f.pipe.setActive(active)
+		f.pipe.moved()
 		came := slices.DeleteFunc(slices.Clone(h.Here),
 			func(a netip.Addr) bool { return slices.Contains(f.host.Here, a) })
 		if len(came) > 0 {

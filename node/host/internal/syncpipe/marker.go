@@ -28,6 +28,6 @@ func (p *pipe) forwardMarker(marked uint32) {
 	}
 	if id != 0 {
 		p.countLost() // a gap before the marker must reach the relay first
-		p.queue(flows.Heard{Marker: id})
+		p.queue(flows.Heard{Marker: id, Position: p.resumption.journal.Position()})
 	}
 }

@@ -85,6 +85,8 @@ type pipe struct {
 	datagrams datagrams
 	probes    []probe      // the oldest first
 	arrivals  []netip.Addr // see suppressResets
+
+	resumption resumption
 }
 
 // Reasons for dropping entries.
@@ -121,6 +123,7 @@ func (p *pipe) run(bg context.Context, broke func(*pipe, error)) {
 		<-ctx.Done()
 		_ = p.conns.Close() // unblocks the goroutines
 		wg.Wait()
+		p.closeJournal()
 		close(p.ended)
 	}()
 }
@@ -157,6 +160,9 @@ func (p *pipe) restart(greeting []supervisor.Flows) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.readers++
+	if len(greeting) > 0 && greeting[0].Host != nil {
+		greeting[0].Host.Settled = p.settled()
+	}
 	p.outbox, p.injects, p.counted = greeting, nil, len(p.dropped) > 0
 	p.scan, p.probes, p.count = 0, nil, nil
 	p.heard.rewind()
@@ -213,6 +219,9 @@ func (p *pipe) receive(f supervisor.Flows) {
 	if f.Count != nil {
 		p.count = f.Count
 	}
+	if f.Settled != nil {
+		p.settle(*f.Settled)
+	}
 	if p.heard.took(f.Took); p.heard.unsent() {
 		nowait.Signal(p.wake)
 	}
@@ -229,6 +238,9 @@ func (p *pipe) housekeep() {
 	now := clock.Instant()
 	p.heard.trim(now)
 	p.progress.Tick(now)
+	if j := p.resumption.journal; j != nil {
+		j.Alive(now)
+	}
 	if len(p.datagrams.services) > 0 {
 		nowait.Signal(p.second)
 	}
@@ -238,10 +250,13 @@ func (p *pipe) housekeep() {
 // countLost sends the counters of dropped entries if they have changed. mu is held.
 func (p *pipe) countLost() {
 	unread, garbled := p.conns.Lost()
-	for why, n := range map[string]uint64{dropBusy: unread, dropVersion: garbled} {
+	for why, n := range map[string]uint64{dropBusy: max(unread, p.resumption.earlier) - p.resumption.earlier, dropVersion: garbled} {
 		if n != p.dropped[why] {
 			p.dropped[why], p.counted, p.gap = n, true, true
 		}
+	}
+	if p.gap {
+		p.unsettle()
 	}
 	if p.counted {
 		p.outbox = append(p.outbox, supervisor.Flows{Dropped: maps.Clone(p.dropped), Gap: p.gap})
@@ -254,6 +269,7 @@ func (p *pipe) countLost() {
 func (p *pipe) lostReports() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.unsettle()
 	p.outbox = append(p.outbox, supervisor.Flows{Gap: true, Withheld: true})
 	nowait.Signal(p.wake)
 }

@@ -65,29 +65,49 @@ func replyFilter(six bool, seq uint32) []bpf.Instruction {
 		bpf.RetConstant{Val: 128}, bpf.RetConstant{}}
 }
 
-// parseReply returns the destination port of a reply to the SYN with seq, and whether it accepts the
-// connection. It ignores the source: a NAT server in this director's subnet replies from its own address.
-//
-// The SYN itself counts as accepted: the owner has chosen this host as the real server. No reply would
-// follow, because Linux discards a packet that comes from its own address.
-func parseReply(b []byte, seq uint32) (port uint16, accepted, ok bool) {
-	if len(b) < ipv4Len {
-		return 0, false, false
+// reply is what a packet says about a SYN.
+type reply uint8
+
+const (
+	noReply reply = iota
+	accepted
+	refused
+	// returned is the SYN itself. No reply would follow, because Linux discards a packet from its own address.
+	returned
+)
+
+// splitSegment returns the addresses and the TCP segment of an IP packet. The segment is nil if there is no whole header.
+func splitSegment(b []byte) (from, to netip.Addr, tcp []byte) {
+	if len(b) < ipv4Len+tcpLen {
+		return from, to, nil
 	}
 	header, proto := int(b[0]&0xf)*4, b[9]
+	from, to = netip.AddrFrom4([4]byte(b[12:])), netip.AddrFrom4([4]byte(b[16:]))
 	if b[0]>>4 == 6 {
 		header, proto = ipv6Len, b[6]
+		from, to = netip.AddrFrom16([16]byte(b[8:])), netip.AddrFrom16([16]byte(b[24:]))
 	}
 	if proto != unix.IPPROTO_TCP || len(b) < header+tcpLen {
-		return 0, false, false
+		return from, to, nil
 	}
-	tcp := b[header:]
-	flags := tcp[13] & (flagSYN | flagRST | flagACK)
-	if flags == flagSYN {
-		returned := binary.BigEndian.Uint32(tcp[4:]) == seq
-		return binary.BigEndian.Uint16(tcp), returned, returned
+	return from, to, b[header:]
+}
+
+// parseReply returns the local port of a reply to the SYN with seq. It ignores the source: a NAT server in this
+// director's subnet replies from its own address.
+func parseReply(b []byte, seq uint32) (port uint16, kind reply) {
+	_, _, tcp := splitSegment(b)
+	if tcp == nil {
+		return 0, noReply
 	}
-	accepted = flags == flagSYN|flagACK
-	return binary.BigEndian.Uint16(tcp[2:]), accepted,
-		binary.BigEndian.Uint32(tcp[8:]) == seq+1 && (accepted || flags == flagRST|flagACK)
+	be := binary.BigEndian
+	switch flags, acknowledges := tcp[13]&(flagSYN|flagRST|flagACK), be.Uint32(tcp[8:]) == seq+1; {
+	case flags == flagSYN && be.Uint32(tcp[4:]) == seq:
+		return be.Uint16(tcp), returned
+	case flags == flagSYN|flagACK && acknowledges:
+		return be.Uint16(tcp[2:]), accepted
+	case flags == flagRST|flagACK && acknowledges:
+		return be.Uint16(tcp[2:]), refused
+	}
+	return 0, noReply
 }

@@ -14,18 +14,18 @@ func FuzzParseReply(f *testing.F) {
 	for _, addr := range []string{"192.0.2.1:80", "[2001:db8::1]:80"} {
 		a := netip.MustParseAddrPort(addr)
 		reply := segment(a, a, 7, flagSYN|flagACK)
-		if _, _, ok := parseReply(reply, seq); ok {
+		if _, kind := parseReply(reply, seq); kind != noReply {
 			f.Errorf("%s: a reply to another SYN counts", addr)
 		}
 		binary.BigEndian.PutUint32(reply[len(reply)-tcpLen+8:], seq+1)
-		if port, accepted, ok := parseReply(reply, seq); port != 80 || !accepted || !ok {
-			f.Errorf("%s: got port %d, accepted %v, ok %v", addr, port, accepted, ok)
+		if port, kind := parseReply(reply, seq); port != 80 || kind != accepted {
+			f.Errorf("%s: got port %d, kind %d", addr, port, kind)
 		}
 		f.Add(reply)
 		f.Add(segment(a, a, seq, flagSYN))
 	}
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		if _, _, ok := parseReply(packet, seq); !ok {
+		if _, kind := parseReply(packet, seq); kind == noReply {
 			return
 		}
 		vm, err := bpf.NewVM(replyFilter(packet[0]>>4 == 6, seq))

@@ -2,6 +2,7 @@ package synprobe
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/netip"
@@ -11,8 +12,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/pathcheck"
 	"quorate/node/host/frame"
-	"quorate/node/internal/pathcheck"
 )
 
 const (
@@ -20,12 +21,16 @@ const (
 	resolveTimeout = 300 * time.Millisecond
 )
 
+// ErrNoTarget means that there is nothing to probe, for a reason that the status reports anyway: the interface is
+// down, no host has the VIP, or this one does.
+var ErrNoTarget = errors.New("no other host answers for the VIP")
+
 // Run sends a probe on the named interface. With an error, the result counts nothing as sent.
 func Run(dev string, p pathcheck.Probe) (pathcheck.Result, error) {
 	r, seq, vip := pathcheck.Result{Target: p.Target}, rand.Uint32(), p.Target.Addr()
 	link, err := netlink.LinkByName(dev)
-	if err != nil {
-		return r, err
+	if err != nil || link.Attrs().RawFlags&unix.IFF_RUNNING == 0 {
+		return r, errors.Join(ErrNoTarget, err)
 	}
 	source, owner, err := locate(link.Attrs().Index, vip)
 	if err != nil {
@@ -65,26 +70,25 @@ func Run(dev string, p pathcheck.Probe) (pathcheck.Result, error) {
 		return r, err
 	}
 	r.Sent, r.Owner = p.Count, [6]byte(owner.Addr[:6])
-	r.Accepted, r.Refused = collect(sock, seq, waiting)
+	replies := collect(sock, seq, waiting)
+	r.Accepted, r.Refused, r.Returned = replies[accepted], replies[refused], replies[returned]
 	return r, nil
 }
 
 // collect counts the replies to the waiting ports, until all have one or reading times out.
-func collect(sock io.Reader, seq uint32, waiting map[uint16]bool) (accepted, refused int) {
+func collect(sock io.Reader, seq uint32, waiting map[uint16]bool) map[reply]int {
+	replies := map[reply]int{}
 	for buf := make([]byte, 128); len(waiting) > 0; {
 		n, err := sock.Read(buf)
 		if err != nil {
 			break
 		}
-		if port, yes, ok := parseReply(buf[:n], seq); ok && waiting[port] {
-			if delete(waiting, port); yes {
-				accepted++
-			} else {
-				refused++
-			}
+		if port, kind := parseReply(buf[:n], seq); kind != noReply && waiting[port] {
+			delete(waiting, port)
+			replies[kind]++
 		}
 	}
-	return accepted, refused
+	return replies
 }
 
 // reservePort binds a TCP port, so that no other connection of this host uses it.
@@ -114,16 +118,22 @@ func reservePort(six bool) (port uint16, release func(), err error) {
 	return port, release, nil
 }
 
-// locate returns this host's source address for a VIP, and the link-layer address of the VIP. It uses the
-// kernel's neighbour cache, which follows announcements as a client's does.
+// locate returns this host's source address for a VIP, and the link-layer address of the VIP or of the
+// gateway that leads to it. It uses the kernel's neighbour cache, which follows announcements as a client's does.
 func locate(index int, vip netip.Addr) (source netip.Addr, owner *unix.SockaddrLinklayer, err error) {
 	routes, err := netlink.RouteGetWithOptions(vip.AsSlice(), &netlink.RouteGetOptions{OifIndex: index})
 	if err != nil {
 		return source, nil, err
 	}
-	if len(routes) == 0 || routes[0].Type == unix.RTN_LOCAL || routes[0].Src == nil {
-		return source, nil, errors.New("this host either holds the VIP itself or has no source address " +
-			"for reaching it")
+	switch {
+	case len(routes) == 0 || routes[0].Type == unix.RTN_LOCAL:
+		return source, nil, ErrNoTarget
+	case routes[0].Src == nil:
+		return source, nil, errors.New("this host has no source address for reaching the VIP")
+	}
+	hop, unresolved := vip, ErrNoTarget
+	if via, is := netip.AddrFromSlice(routes[0].Gw); is {
+		hop, unresolved = via.Unmap(), fmt.Errorf("the MAC address of the gateway %v cannot be resolved", via.Unmap())
 	}
 	source, _ = netip.AddrFromSlice(routes[0].Src)
 	family, proto := unix.AF_INET, uint16(unix.ETH_P_IP)
@@ -131,19 +141,19 @@ func locate(index int, vip netip.Addr) (source netip.Addr, owner *unix.SockaddrL
 		family, proto = unix.AF_INET6, unix.ETH_P_IPV6
 	}
 	// NTF_USE starts address resolution, or revalidates a stale entry.
-	if err := netlink.NeighSet(&netlink.Neigh{LinkIndex: index, Family: family, IP: vip.AsSlice(),
+	if err := netlink.NeighSet(&netlink.Neigh{LinkIndex: index, Family: family, IP: hop.AsSlice(),
 		Flags: unix.NTF_USE}); err != nil {
 		return source, nil, err
 	}
 	for end := time.Now().Add(resolveTimeout); time.Now().Before(end); time.Sleep(resolveTimeout / 3) {
 		list, _ := netlink.NeighList(index, family) // an interrupted dump is retried
 		for _, n := range list {
-			if n.IP.Equal(vip.AsSlice()) && len(n.HardwareAddr) == 6 {
+			if n.IP.Equal(hop.AsSlice()) && len(n.HardwareAddr) == 6 {
 				owner = &unix.SockaddrLinklayer{Protocol: frame.Htons(proto), Ifindex: index, Halen: 6}
 				copy(owner.Addr[:], n.HardwareAddr)
 				return source.Unmap(), owner, nil
 			}
 		}
 	}
-	return source, nil, errors.New("no host answers for the VIP")
+	return source, nil, unresolved
 }

@@ -9,9 +9,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"quorate/internal/pathcheck"
 	"quorate/internal/testenv"
 	"quorate/node/host/hosttest"
-	"quorate/node/internal/pathcheck"
 )
 
 // TestReturnedSYN: the owner sends the probe on to this host, as it does to a real server with direct
@@ -46,8 +46,8 @@ echo; exec sleep 600`)
 			r, err = Run("v0", pathcheck.Probe{Target: netip.AddrPortFrom(netip.MustParseAddr("10.9.0.100"), port), Count: 3})
 			return err == nil
 		}, func() string { return err.Error() })
-		if r.Sent != 3 || r.Accepted != want || r.Owner != [6]byte{2, 0, 0, 0, 0, 2} {
-			t.Errorf("port %d: %+v, want %d accepted", port, r, want)
+		if r.Sent != 3 || r.Returned != want || r.Accepted != 0 || r.Owner != [6]byte{2, 0, 0, 0, 0, 2} {
+			t.Errorf("port %d: %+v, want %d returned", port, r, want)
 		}
 	}
 }

@@ -38,6 +38,8 @@ func (w *worker) Message(m supervisor.Message) {
 		w.loop.Post(node.Leases{Holding: *m.Holding})
 	case m.Kind == supervisor.KindFitness && m.Fitness != nil:
 		w.loop.Post(*m.Fitness)
+	case m.Kind == supervisor.KindMisdelivered:
+		w.loop.Post(node.Misdelivered{Instance: m.Topic, To: m.Member})
 	case m.Kind == supervisor.KindBehind:
 		w.loop.Post(node.CatchUp{})
 	case m.Kind == supervisor.KindAsk && len(m.Question.Witness) > 0:

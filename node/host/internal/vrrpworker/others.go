@@ -18,6 +18,9 @@ func (w *worker) tellOthers(step func(node.Event), c *config.Config) {
 		return
 	}
 	runs, complete := beside.Routers(w.others)
+	if w.joinsMember && c != nil {
+		runs.Instances = append(runs.Instances, c.Instances...) // clusterctl leave has written them
+	}
 	w.related = w.related || c != nil && beside.Overlap(c.Instances, runs.Instances)
 	if dropin.Current().AsKeepalived() && complete && c != nil && !w.related {
 		step(node.Shared{})
@@ -27,6 +30,16 @@ func (w *worker) tellOthers(step func(node.Event), c *config.Config) {
 	step(runs)
 }
 
+// finishJoining makes this daemon notify once its instances have started in the states of the member that it
+// replaces. That member has left the notifications to it.
+func (w *worker) finishJoining() {
+	starts := func(i node.InstanceStatus) bool { return i.State == "INIT" }
+	if w.joinsMember && w.loop.Current() != nil && !slices.ContainsFunc(w.machine.Status(), starts) {
+		w.joinsMember = false
+		w.tellOthers(w.loop.Step, w.loop.Current())
+	}
+}
+
 // adviseConversion corrects the remedy for a keepalived that init or join has yet to replace. The cluster may lack
 // this host's configuration until then, and a push of this host's file would replace that of the other directors.
 func (w *worker) adviseConversion(list []node.Condition) []node.Condition {
@@ -34,7 +47,9 @@ func (w *worker) adviseConversion(list []node.Condition) []node.Condition {
 	if at < 0 || w.cfg.Generations == nil {
 		return list
 	}
-	if c := statedir.Unfinished(filepath.Dir(w.cfg.Generations.Path)); c.Begun {
+	if c := statedir.Unfinished(filepath.Dir(w.cfg.Generations.Path)); c.Leaves {
+		list[at].Todo = "if clusterctl leave has failed on that host, repeat it"
+	} else if c.Begun {
 		command := "clusterctl init --convert"
 		if c.Joins {
 			command = "clusterctl join --convert"

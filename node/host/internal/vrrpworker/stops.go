@@ -1,6 +1,7 @@
 package vrrpworker
 
 import (
+	"cmp"
 	"time"
 
 	"quorate/config"
@@ -11,21 +12,21 @@ import (
 	"quorate/node/host/stopscan"
 )
 
-// rescanScripts is how often the tracked scripts are read again, because they change without a reload.
+// rescanScripts is how often the scripts are read again, because they change without a reload.
 const rescanScripts = 10 * time.Second
 
-// stoppers are the tracked scripts that stop keepalived.
+// stoppers are the scripts that stop keepalived.
 type stoppers struct {
 	task       loop.Task
 	found      []stopscan.Stop
 	conditions []node.Condition // empty if stopping keepalived works
 }
 
-// watchStoppers searches the tracked scripts of a configuration in the background.
+// watchStoppers searches the scripts of a configuration in the background.
 func (w *worker) watchStoppers(c *config.Config) {
 	ctx := w.stoppers.task.Restart(w.loop)
-	e := judge.Errands{Global: c.Global, Tracked: c.TrackedScripts()}
-	if len(e.Tracked) == 0 || judge.StopWorks(nil) {
+	e := judge.Errands{Global: c.Global, Tracked: c.TrackedScripts(), Programs: c.Programs()}
+	if len(e.Programs) == 0 {
 		w.stoppers.found, w.stoppers.conditions = nil, nil
 		return
 	}
@@ -51,12 +52,14 @@ func (w *worker) watchStoppers(c *config.Config) {
 func (w *worker) judgeStoppers() {
 	before := w.stoppers.conditions
 	w.stoppers.conditions = nil
-	if len(w.stoppers.found) == 0 || judge.StopWorks(w.cfg.Generations) {
-		return
-	}
+	works := len(w.stoppers.found) > 0 && judge.StopWorks(w.cfg.Generations)
 	for _, s := range w.stoppers.found {
-		c := node.Condition{Kind: node.EventScriptStopsKeepalived, Subject: s.Script.Name, Text: s.Text(),
-			Todo: stopscan.Remedy, SinceAt: clock.Instant()}
+		d, broken := judge.StopWarning(s, works)
+		if !broken {
+			continue
+		}
+		c := node.Condition{Kind: node.EventScriptStopsKeepalived, Subject: cmp.Or(s.Script.Name, s.Script.Command.Argv[0]),
+			Text: s.Text(), Todo: d.Hint, SinceAt: clock.Instant()}
 		for _, was := range before {
 			if was.Subject == c.Subject {
 				c.SinceAt = was.SinceAt

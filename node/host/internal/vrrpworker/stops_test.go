@@ -62,3 +62,29 @@ func TestScriptThatStopsKeepalived(t *testing.T) {
 		t.Error("a daemon that is called keepalived warns")
 	}
 }
+
+// A real server's notify_down, as in a common MySQL recipe.
+func TestNotifyScriptThatStopsKeepalived(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "down")
+	hosttest.Must(t, os.WriteFile(script, []byte("#!/bin/sh\npkill keepalived\n"), 0o755))
+	cfg, _ := config.Parse("k", config.Files{"k": "virtual_server 192.0.2.1 3306 {\nreal_server 192.0.2.2 3306 {\n" +
+		"notify_down " + script + "\n}\n}\n"}, config.Options{NoServices: true})
+	w := &worker{}
+	w.stoppers.found = judge.Stops(judge.ErrandsOf(cfg), nil)
+	if w.judgeStoppers(); len(w.stoppers.conditions) != 1 || w.stoppers.conditions[0].Subject != script {
+		t.Errorf("conditions: %+v", w.stoppers.conditions)
+	}
+}
+
+func TestInitScriptMustBeExecutable(t *testing.T) {
+	t.Setenv("QUORATE_KEEPALIVED", dropin.DefaultID)
+	cfg, _ := config.Parse("k", config.Files{"k": "vrrp_instance VI {\nnotify_fault \"/etc/init.d/keepalived stop\"\n}\n"},
+		config.Options{})
+	st, err := os.Stat("/etc/init.d/keepalived")
+	works := err == nil && st.Mode()&0o111 != 0
+	w := &worker{}
+	w.stoppers.found = judge.Stops(judge.ErrandsOf(cfg), nil)
+	if w.judgeStoppers(); len(w.stoppers.found) != 1 || works != (len(w.stoppers.conditions) == 0) {
+		t.Errorf("the init script works (%t), and the conditions are %+v", works, w.stoppers.conditions)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/dropin"
 	"quorate/internal/nowait"
 	"quorate/node"
 	"quorate/node/host/bfd"
@@ -51,6 +52,7 @@ type worker struct {
 	machine       *node.Elector
 	waited        func(now time.Duration) bool // machine.Waited, except in tests
 	wallOffset    time.Duration                // from the monotonic to the wall clock, as last given to the machine
+	joinsMember   bool                         // see finishJoining
 	suspended     string                       // as last given to the machine
 	ownerChanges  uint64                       // as of the last status
 	standbyOwners []string                     // at the last housekeeping
@@ -121,6 +123,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	w.fence = fencing.New(fencing.Host{Log: cfg.Log, Do: w.loop.Do, Report: w.report.Event,
 		Condition: w.report.SetCondition,
 		Held:      w.heldVIPs,
+		Remains:   w.remainingAddresses,
 		Idle:      func() bool { return w.install.Since()() },
 		VIPs:      func() map[netip.Addr]bool { return *w.vips.Load() }})
 	w.prime()
@@ -142,6 +145,15 @@ func (w *worker) heldVIPs() (vips []netip.Addr, alone bool) {
 		}
 	}
 	return vips, w.others == ""
+}
+
+// remainingAddresses implements fencing.Host.Remains.
+func (w *worker) remainingAddresses() map[netip.Addr]bool {
+	all := map[netip.Addr]bool{}
+	for _, h := range w.machine.Held() {
+		all[h.Address.Prefix.Addr()] = true
+	}
+	return all
 }
 
 // give gives the machine an event before the loop runs. Its actions wait for the first step.
@@ -194,7 +206,7 @@ func (w *worker) prime() {
 	for _, f := range w.loop.PreviousConfigs(members.List) {
 		w.give(f)
 	}
-	w.others = proc.FindOthers()
+	w.others, w.joinsMember = proc.FindOthers(), dropin.HasPredecessor()
 	w.give(node.Shared{With: string(w.others)}) // another daemon may hold the configuration's VIPs
 }
 
@@ -344,6 +356,7 @@ func (w *worker) Housekeep() {
 	w.sync.Housekeep()
 	w.checkSysctls()
 	w.judgeStoppers()
+	w.finishJoining()
 	if list := w.machine.StandbyOwners(clock.Instant()); !slices.Equal(list, w.standbyOwners) {
 		w.standbyOwners = list
 		w.loop.StatusChanged()

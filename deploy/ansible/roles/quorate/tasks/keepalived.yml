@@ -1,4 +1,4 @@
-# Step 4 of "Migrate a running pair" in docs/from-keepalived.md.
+# Step 3 of "Without the package" in docs/from-keepalived.md.
 - name: Check the other directors
   ansible.builtin.import_tasks: stop_on_failure.yml
 

@@ -1,6 +1,7 @@
 package pathcheck
 
 import (
+	"fmt"
 	"iter"
 	"maps"
 	"math"
@@ -11,7 +12,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"quorate/node/internal/event"
+	"quorate/node"
 )
 
 const (
@@ -25,6 +26,8 @@ const (
 	burst = 3
 	// confirmAfter is the shortest time between a loss and the burst. It is longer than a failover takes.
 	confirmAfter = 10 * time.Second
+	// recheckAfter is when one more attempt follows a burst that has found a service down. It fits into rateLimit.
+	recheckAfter = 3 * time.Second
 	// maxTargets limits the services of one round.
 	maxTargets = 8
 	// A service is down after downAfter attempts in a row have failed. It loses some connections after
@@ -50,6 +53,10 @@ type Result struct {
 	Target                  netip.AddrPort
 	Owner                   [6]byte // the MAC address that the probe was sent to
 	Sent, Accepted, Refused int
+	// Returned counts the attempts that the network has delivered to this host, which does not have the VIP.
+	Returned int
+	// Unsent says why nothing was sent, unless the status explains that already.
+	Unsent string
 }
 
 // Tracker holds the probe history of all services. The zero value is ready for use.
@@ -58,6 +65,9 @@ type Tracker struct {
 	failing []*target     // those with losses, in the order in which the losses began
 	burstAt time.Duration // no burst before this time
 	sent    []attempt     // the attempts of the last interval
+	unsent  []*target     // those whose last probe could not be sent, up to maxReported
+	samples []*target     // see Probes
+	round   time.Duration // the last Pick
 }
 
 type attempt struct {
@@ -72,15 +82,20 @@ type target struct {
 	// expected means that the service has answered before, or that the file names it. Otherwise a firewall
 	// may reject this director on purpose.
 	expected bool
+	worked   bool          // it has answered before
+	probedAt time.Duration // 0 if there is no current result
 	losses
+	whyUnsent   string
+	unsentSince time.Duration
+	unsentLong  bool // for longer than a failover takes
 }
 
 type losses struct {
-	since      time.Duration
-	bad        int // probes with a loss
-	dead, good int // attempts of the latest probes in a row that lost everything, or nothing
-	refused    bool
-	lastBurst  time.Duration
+	since             time.Duration
+	bad               int // probes with a loss
+	dead, good        int // attempts of the latest probes in a row that lost everything, or nothing
+	refused, returned bool
+	lastBurst         time.Duration
 }
 
 func (l *losses) down() bool { return l.dead >= downAfter }
@@ -95,11 +110,13 @@ func (t *Tracker) Pick(now time.Duration, targets iter.Seq2[netip.AddrPort, bool
 	}
 	var next []*target // the most overdue ones
 	services := 0
+	t.round = now
 	for addr, named := range targets {
 		x := t.targets[addr]
 		if x == nil {
 			x = &target{addr: addr}
 			t.targets[addr] = x
+			t.sample(x)
 		}
 		if x.listed != now {
 			services++
@@ -110,11 +127,14 @@ func (t *Tracker) Pick(now time.Duration, targets iter.Seq2[netip.AddrPort, bool
 		}
 	}
 	maps.DeleteFunc(t.targets, func(_ netip.AddrPort, x *target) bool { return now-x.listed > forgetAfter })
-	for _, x := range slices.Clone(t.failing) {
+	t.samples = slices.DeleteFunc(t.samples, func(x *target) bool { return t.targets[x.addr] == nil })
+	for _, x := range slices.Concat(t.failing, t.samples) {
 		if x.listed != now {
 			t.clear(x)
+			x.probedAt = 0
 		}
 	}
+	t.unsent = slices.DeleteFunc(t.unsent, func(x *target) bool { return x.listed != now })
 	t.sent = slices.DeleteFunc(t.sent, func(a attempt) bool { return now-a.at >= interval })
 	room := math.MaxInt
 	if services <= rateLimit { // more services cannot all be probed within the limit
@@ -168,10 +188,10 @@ func (t *Tracker) Record(now time.Duration, r Result) {
 	if x == nil {
 		return
 	}
-	if r.Sent == 0 { // no host has the VIP, which the status reports anyway
+	if t.recordUnsent(now, x, r.Unsent); r.Sent == 0 {
 		t.clear(x)
 		t.sent = slices.DeleteFunc(t.sent, func(a attempt) bool { return a == attempt{x, x.due - interval} })
-		x.due = now
+		x.due, x.probedAt = now, 0
 		return
 	}
 	if r.Owner != x.owner && !x.down() { // the failover explains the losses
@@ -183,19 +203,34 @@ func (t *Tracker) Record(now time.Duration, r Result) {
 		}
 		x.dead = 0
 	} else {
+		wasDown := x.down()
 		if x.bad++; x.bad == 1 {
 			x.since, t.failing = now, append(t.failing, x)
 		}
 		if x.dead += r.Sent; r.Accepted > 0 {
 			x.dead = 0
 		}
-		x.good, x.refused = 0, r.Refused > 0
+		if x.down() && !wasDown && x.worked {
+			x.due = now + recheckAfter
+		}
+		x.good, x.refused, x.returned = 0, r.Refused > 0, r.Returned == r.Sent
 	}
-	x.expected = x.expected || r.Accepted > 0
+	x.worked, x.probedAt = x.worked || r.Accepted > 0, now
+	x.expected = x.expected || x.worked
+}
+
+func (t *Tracker) recordUnsent(now time.Duration, x *target, why string) {
+	switch at := slices.Index(t.unsent, x); {
+	case why == "" && at >= 0:
+		t.unsent = slices.Delete(t.unsent, at, at+1)
+	case why != "" && at < 0 && len(t.unsent) < maxReported:
+		t.unsent, x.unsentSince = append(t.unsent, x), now
+	}
+	x.whyUnsent, x.unsentLong = why, now-x.unsentSince >= confirmAfter
 }
 
 // Conditions returns one condition for each failing service, up to a limit.
-func (t *Tracker) Conditions() (list []event.Condition) {
+func (t *Tracker) Conditions() (list []node.Condition) {
 	for _, expected := range []bool{true, false} {
 		for _, x := range t.failing {
 			if x.expected == expected && x.reported() && len(list) < maxReported {
@@ -203,16 +238,28 @@ func (t *Tracker) Conditions() (list []event.Condition) {
 			}
 		}
 	}
+	for _, x := range t.unsent {
+		if x.unsentLong && len(list) < maxReported {
+			list = append(list, node.Condition{Kind: node.EventPathProbe, Subject: x.addr.String(), Remark: true,
+				SinceAt: x.unsentSince, Text: "this service is not tested, because no test connection can be sent: " + x.whyUnsent,
+				Todo: fmt.Sprintf("check the route: ip route get %v", x.addr.Addr())})
+		}
+	}
 	return list
 }
 
-func (x *target) condition() event.Condition {
-	c := event.Condition{Kind: event.EventPathProbe, Subject: x.addr.String(), SinceAt: x.since}
+func (x *target) condition() node.Condition {
+	c := node.Condition{Kind: node.EventPathProbe, Subject: x.addr.String(), SinceAt: x.since}
 	fail := "get no reply"
 	if x.refused {
 		fail = "are refused"
 	}
 	switch {
+	case x.returned && x.down(): // this needs no earlier success
+		c.Critical, c.Text = true, "the network delivers this VIP to the director that tests it, which is not the "+
+			"owner, so clients probably fail"
+		c.Todo = "point the gateway's route or the provider's address at the owner; if a notify script does that, " +
+			"run it on the owner"
 	case !x.expected:
 		c.Remark, c.Text = true, "test connections to this service "+fail+"; no test connection has "+
 			"succeeded so far"
@@ -220,10 +267,12 @@ func (x *target) condition() event.Condition {
 			"firewall probably blocks only the test connections"
 	case x.down():
 		c.Critical, c.Text = true, "all test connections to this service "+fail+", so clients probably fail too"
-		c.Todo = "check the firewall and the service on the VIP's owner: clusterctl doctor --all"
+		c.Todo = "check the firewall and the service on the VIP's owner: clusterctl doctor --all. If that finds nothing, " +
+			"check its switch port, or try another owner with clusterctl failover " + shellescape.Quote(x.addr.Addr().String())
 	default:
 		c.Text = "some test connections to this service " + fail + ", so some clients probably fail too"
-		c.Todo = "on each real server: clusterctl doctor --vip " + shellescape.Quote(x.addr.String())
+		c.Todo = "with LVS, run on each real server: clusterctl doctor --vip " + shellescape.Quote(x.addr.String()) +
+			". Otherwise, check the owner's link for packet loss"
 	}
 	return c
 }

@@ -24,6 +24,7 @@ func verdict(t *Tracker) string {
 
 // play runs one probe per character: '.' accepts all attempts, 'h' all but one and 'x' none. With '?' the
 // probe cannot be sent. With 'o' this director owns the VIP for a round, and '>' moves it to another one.
+// With '!' sending fails for an unexplained reason, and with 'r' the probe comes back to this host.
 func play(probes string, named bool) string {
 	var t Tracker
 	var now time.Duration
@@ -40,8 +41,10 @@ func play(probes string, named bool) string {
 			}) {
 				r := Result{Target: p.Target, Owner: owner, Sent: p.Count,
 					Accepted: map[rune]int{'.': p.Count, 'h': p.Count - 1}[state]}
-				if done = true; state == '?' {
-					r.Sent = 0
+				if done = true; state == '?' || state == '!' {
+					r.Sent, r.Unsent = 0, map[rune]string{'!': "no route"}[state]
+				} else if state == 'r' {
+					r.Returned = p.Count
 				}
 				t.Record(now, r)
 			}
@@ -69,6 +72,11 @@ func TestVerdicts(t *testing.T) {
 		{"rare losses", ".h....h....h", false, "ok"},
 		{"a firewall that blocks directors", "xxxxxxxx", false, "remark"},
 		{"a named service that never worked", "xx", true, "critical"},
+		{"a VIP that was always delivered to a backup", "rr", false, "critical"},
+		{"a provider's address that is moving", ".r.", false, "ok"},
+		{"probes that cannot be sent", ".!!!!!!!", false, "remark"},
+		{"a route that is missing for a moment", ".!!", false, "ok"},
+		{"a route that has returned", ".!!!!!!!.", false, "ok"},
 		{"no owner", ".xx?", false, "ok"},
 		{"this director takes over", ".xxo", false, "ok"},
 		{"the next owner fails", ".oooooxx", false, "critical"},

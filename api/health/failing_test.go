@@ -1,0 +1,72 @@
+package health_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"quorate/api/apitest"
+	"quorate/api/health"
+	"quorate/internal/fitness"
+	"quorate/node"
+)
+
+// d2 blames the owner d1 for lost packets and failed probes. Each case gives some directors a gateway fault.
+func TestGatewayFaultsAreCompared(t *testing.T) {
+	for faulty, want := range map[string]string{
+		"":      "CRITICAL path.probe []; DEGRADED link.loss []",
+		"d1":    "CRITICAL path.finding [{ [clusterctl failover VI_1 --to d2]}]; CRITICAL path.probe []; DEGRADED link.loss []",
+		"d2":    "DEGRADED path.finding []",
+		"d1 d2": "DEGRADED path.finding []",
+	} {
+		reports, err := apitest.Reports(`node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+inst d1 VI_1 MASTER prio=110 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=startup
+inst d2 VI_1 BACKUP prio=100 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=startup
+wrong d2 path.probe 10.0.0.100:80 text=fail critical=yes
+wrong d2 link.loss d1 text=loss
+`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range reports {
+			facts := &fitness.Facts{}
+			if r.Status.Instances[0].Fitness = facts; strings.Contains(faulty, r.Member.Name) {
+				facts.Host.Add(fitness.Gateway)
+				r.Status.Conditions = append(r.Status.Conditions,
+					node.Condition{Kind: node.EventPathFinding, Case: fitness.Gateway, Text: "no route"})
+			}
+		}
+		var got []string
+		for _, p := range health.Merge("d1", reports, apitest.Now).Problems {
+			if p.Verdict != health.Healthy {
+				got = append(got, fmt.Sprint(p.Verdict, " ", p.Code, " ", p.Remedies))
+			}
+		}
+		if strings.Join(got, "; ") != want {
+			t.Errorf("%q: got %q, want %s", faulty, got, want)
+		}
+	}
+}
+
+// A director that loses packets names that first, and the silence of a healthy one as its consequence.
+func TestOwnLossExplainsSilence(t *testing.T) {
+	reports, err := apitest.Reports(`node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reports[0].Status.Store.HasQuorum = false
+	reports[0].Status.Conditions = []node.Condition{{Kind: node.EventPathFinding, Case: fitness.Loss, Text: "loss"}}
+	reports[1].Status, reports[1].Err = nil, "no answer"
+	problems := health.Merge("d1", reports, apitest.Now).Problems
+	if len(problems) < 3 || problems[0].Code != "path.finding" {
+		t.Fatalf("got %+v", problems)
+	}
+	for _, p := range problems[1:] {
+		if p.Verdict != health.Healthy && p.ExplainedBy != "path.finding" {
+			t.Errorf("%s stands alone: %s", p.Code, p.Text)
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package membercmd
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"quorate/api/health"
+	"quorate/cmd/clusterctl/internal/reloadcmd"
+	"quorate/config"
+)
+
+// While only some routers of a VRRP group are members, the others need "peer" lines: the directors would otherwise
+// ignore their adverts, or report them as foreign.
+
+// peerBlock returns a cluster block with a peer line for each address, or "".
+func peerBlock(addrs []netip.Addr) (text string) {
+	for _, a := range addrs {
+		text += "    peer " + a.WithZone("").String() + "\n"
+	}
+	if text == "" {
+		return ""
+	}
+	return "cluster {\n" + text + "}\n"
+}
+
+// peerEdits adds the routers that are no members as peers, and removes the peers that are this host.
+func peerEdits(now reloadcmd.Cluster, self string, routers []netip.Addr) []config.FileEdit {
+	known := hostAddresses()
+	for _, n := range now.Status.Nodes {
+		known = append(known, addressesOf(n)...)
+	}
+	outside := slices.DeleteFunc(slices.Clone(routers), func(a netip.Addr) bool { return slices.Contains(known, a) })
+	return []config.FileEdit{{From: peerBlock(ownPeers(now, self))}, {To: peerBlock(outside)}}
+}
+
+// ownPeers returns the peers that are addresses of this host.
+func ownPeers(now reloadcmd.Cluster, self string) []netip.Addr {
+	cfg, _ := config.Parse(now.Active.Main, config.Files(now.Active.Files), config.Options{ConfigID: self, Outline: true})
+	own := hostAddresses()
+	return slices.DeleteFunc(slices.Clone(cfg.Cluster.Peers), func(a netip.Addr) bool { return !slices.Contains(own, a) })
+}
+
+// addressesOf returns a member's address, and those from which it sends adverts.
+func addressesOf(n health.NodeLine) []netip.Addr {
+	address, _ := netip.ParseAddrPort(n.Address)
+	return append(slices.Clone(n.Sources), address.Addr())
+}
+
+func hostAddresses() (list []netip.Addr) {
+	addrs, _ := net.InterfaceAddrs() // without them a peer line stays, which costs only fast takeover
+	for _, a := range addrs {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			list = append(list, p.Addr())
+		}
+	}
+	return list
+}

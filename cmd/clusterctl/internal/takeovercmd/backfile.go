@@ -1,0 +1,163 @@
+package takeovercmd
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/input"
+	"quorate/config"
+	"quorate/config/diff"
+	"quorate/internal/durable"
+	"quorate/internal/hostconf"
+)
+
+// backupSuffix ends the name under which a replaced keepalived.conf stays.
+const backupSuffix = ".before-leave"
+
+// keepalivedFile is the configuration that keepalived gets.
+type keepalivedFile struct {
+	Path string
+	// text is empty if the file at Path says the same already.
+	text    string
+	scripts config.Files
+	quiet   string // the configuration without notifications
+	cfg     *config.Config
+	written bool
+	// included are the files that the one at Path includes, and created the scripts that did not exist.
+	included, created []string
+}
+
+// planFile translates what a director reads. It changes nothing. configID is that of the keepalived to come.
+func planFile(c *cli.Session, main string, src config.Source, director, path, configID string,
+	force bool) (f keepalivedFile, err error) {
+	text, scripts, found := config.ForKeepalived(main, src, config.Options{ConfigID: director}, filepath.Dir(path))
+	for _, name := range slices.Sorted(maps.Keys(scripts)) {
+		for _, program := range []string{"curl", "bash", "ping"} {
+			if _, err := exec.LookPath(program); err != nil && strings.Contains(scripts[name], program+" -") {
+				return f, api.Errorf(api.CodeConflict, "nothing was changed: the script that replaces a built-in "+
+					"check needs %s", program).WithHint("install %s, and try again", program)
+			}
+		}
+	}
+	isError := func(d config.Diagnostic) bool { return d.Severity == config.Error }
+	if lost := slices.DeleteFunc(slices.Clone(found), func(d config.Diagnostic) bool { return !isError(d) }); force {
+		input.ShowDiagnostics(c.Err, lost, src)
+	} else if len(lost) > 0 {
+		return f, input.Invalid(c, lost, src, "nothing was changed, because keepalived would behave differently. "+
+			"Follow the hints above, or add --force to go without these lines")
+	}
+	f = keepalivedFile{Path: path, text: text, scripts: scripts, quiet: withoutNotifications(text)}
+	f.cfg, _ = config.Parse(path, config.Files{path: text}, config.Options{})
+	own, found := hostconf.Load("", path, configID)
+	f.included = slices.DeleteFunc(slices.Sorted(maps.Keys(own.Stamp.Files)), func(p string) bool { return p == path })
+	if !found.HasErrors() {
+		files := config.Files{path: own.Text}
+		has, _ := config.Parse(path, files, config.Options{})
+		_, _, foreign := config.ForKeepalived(path, files, config.Options{}, "")
+		if len(diff.Of(has, f.cfg)) == 0 && len(foreign) == 0 {
+			f.text = ""
+		}
+	}
+	return f, nil
+}
+
+// withoutNotifications returns a result of config.ForKeepalived without the lines that make a starting keepalived
+// run scripts or send mail.
+func withoutNotifications(text string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		keyword, _, _ := strings.Cut(strings.TrimSpace(line), " ")
+		notifies := strings.HasPrefix(keyword, "notify") || strings.Contains(keyword, "_notify_fifo") ||
+			slices.Contains([]string{"quorum_up", "quorum_down", "smtp_server", "startup_script"}, keyword)
+		if !notifies {
+			out.WriteString(line)
+		}
+	}
+	return out.String()
+}
+
+// write installs the file and its scripts.
+func (f *keepalivedFile) write() error {
+	if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
+		return err
+	}
+	f.unmask() // after a command that was killed
+	for path, text := range f.scripts {
+		if _, err := os.Lstat(path); err != nil {
+			f.created = append(f.created, path)
+		}
+		if err := errors.Join(durable.ReplaceFile(path, []byte(text)), os.Chmod(path, 0o755)); err != nil {
+			return err
+		}
+	}
+	if f.text == "" {
+		return nil
+	}
+	if _, err := os.Lstat(f.Path); err == nil {
+		_ = os.Remove(f.Path + backupSuffix)
+		if err := os.Link(f.Path, f.Path+backupSuffix); err != nil {
+			return err
+		}
+		f.written = true
+	}
+	return durable.ReplaceFile(f.Path, []byte(f.text))
+}
+
+// restore undoes write.
+func (f *keepalivedFile) restore() {
+	// If the rename fails, the file has what clusterd runs, which is no harm.
+	if f.unmask(); f.written && os.Rename(f.Path+backupSuffix, f.Path) == nil {
+		for _, path := range f.created {
+			_ = os.Remove(path)
+		}
+	}
+}
+
+// test has the installed keepalived check the file that was written.
+func (f *keepalivedFile) test(program string) error {
+	const invalid = 5 // 6 is a remark about script security, which hides other findings
+	out, err := exec.Command(program, "-t", "-f", f.Path).CombinedOutput()
+	if exit := (*exec.ExitError)(nil); f.text != "" && errors.As(err, &exit) && exit.ExitCode() == invalid {
+		return fmt.Errorf("keepalived -t finds errors in the configuration (to ignore them, add --force): %.1000s",
+			strings.TrimSpace(string(out)))
+	}
+	return nil
+}
+
+// mask shows keepalived the file without notifications, because it notifies BACKUP at its start even on the owner.
+// A reload then adds them silently. Unlike an edit, a mount does not outlast a crash of the host.
+func (f *keepalivedFile) mask() error {
+	quiet, err := os.CreateTemp("/run", "keepalived-quiet-*.conf")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(quiet.Name()) }()
+	_, err = quiet.WriteString(f.quiet)
+	if err := errors.Join(err, quiet.Close()); err != nil {
+		return err
+	}
+	if err := syscall.Mount(quiet.Name(), f.Path, "", syscall.MS_BIND, ""); err != nil {
+		return err
+	}
+	return os.Rename(quiet.Name(), maskPath)
+}
+
+// maskPath is the file that mask mounts. keepalived refuses a file that has no name any more.
+const maskPath = "/run/keepalived-quiet.conf"
+
+func (f *keepalivedFile) unmask() {
+	mask, err := os.Stat(maskPath)
+	if is, _ := os.Stat(f.Path); err == nil && os.SameFile(is, mask) {
+		_ = syscall.Unmount(f.Path, syscall.MNT_DETACH)
+	}
+	_ = os.Remove(maskPath)
+}

@@ -1,0 +1,77 @@
+package deploy
+
+import (
+	"bufio"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"quorate/internal/testenv"
+)
+
+// hosts are those of testdata/hosts.sh.
+type hosts struct {
+	*testing.T
+	dir   string
+	token string // the join token that was printed last
+}
+
+// freshHosts boots hosts, each given as NAME=ADDRESS, that end with the test.
+func freshHosts(t *testing.T, list ...string) *hosts {
+	t.Helper()
+	testenv.NeedRoot(t)
+	testenv.Need(t, "systemctl", "unshare", "nsenter", "ip")
+	h := &hosts{T: t, dir: t.TempDir()}
+	cmd := exec.Command("bash", append([]string{"testdata/hosts.sh", h.dir}, list...)...)
+	cmd.Stderr = t.Output()
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = in.Close()
+		if err := cmd.Wait(); err != nil {
+			t.Error(err)
+		}
+	})
+	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
+		t.Fatalf("hosts.sh: %q, %v", line, err)
+	}
+	return h
+}
+
+var joinToken = regexp.MustCompile(`quorate1\.\S+`)
+
+// try runs a command line on a host. If it asks, it gets the join token.
+func (h *hosts) try(host, command string) (string, error) {
+	cmd := exec.CommandContext(h.Context(), filepath.Join(h.dir, "on"), host, command)
+	cmd.Stdin = strings.NewReader(h.token + "\n")
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// must is try for a command that has to succeed.
+func (h *hosts) must(host, command string) string {
+	h.Helper()
+	began := time.Now()
+	out, err := h.try(host, command)
+	h.Logf("%5.1f s  %s# %s", time.Since(began).Seconds(), host, command)
+	if err != nil {
+		log, _ := h.try(host, "journalctl --no-pager -n 40")
+		h.Fatalf("%v\n%s\n---- the journal\n%s", err, out, log)
+	}
+	if token := joinToken.FindString(out); token != "" {
+		h.token = token
+	}
+	return out
+}

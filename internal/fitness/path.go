@@ -1,0 +1,70 @@
+package fitness
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Faults between a host and its default gateway, in Facts.Host.
+const (
+	NoRoute = "route"   // the default route is missing
+	Gateway = "gateway" // it does not answer
+	Loss    = "loss"
+	MTU     = "mtu"
+)
+
+// OfLink reports whether a name in Facts.Host is one of those faults.
+func OfLink(name string) bool {
+	return name == NoRoute || name == Gateway || name == Loss || name == MTU
+}
+
+// BadLink reports whether the director has such a fault. It is then no witness against others. f may be nil.
+func (f *Facts) BadLink() bool { return f != nil && slices.ContainsFunc(f.Host.List, OfLink) }
+
+// Probe is what a director knows from its test connections to a service on a VIP.
+type Probe struct {
+	Service netip.AddrPort `json:"service"`
+	// Result is empty while this director does not probe the service, for example as the owner.
+	Result ProbeResult `json:"result,omitempty"`
+	// Worked says that a test connection has succeeded at some time.
+	Worked bool `json:"worked,omitempty"`
+	// Failures counts the attempts in a row that have failed.
+	Failures int `json:"failures,omitempty"`
+	// Misdelivered says that the network has delivered the last probe to this director, and not to the owner.
+	Misdelivered bool          `json:"misdelivered,omitempty"`
+	Time         time.Time     `json:"time,omitzero"` // of the last probe; stamped by the driver from At
+	At           time.Duration `json:"-"`
+}
+
+// ProbeResult is the state of a Probe.
+type ProbeResult string
+
+// Values of ProbeResult.
+const (
+	Pending ProbeResult = "pending"
+	Passed  ProbeResult = "passed" // at least one attempt of the last probe
+	Failed  ProbeResult = "failed"
+	Down    ProbeResult = "down" // further attempts have confirmed the failure
+)
+
+// Test asks a director to look at once whether it has a fault that was found on another director, or on itself
+// earlier. The answer is a Verdict. Fit needs a success, and the absence of a failure is only Unknown.
+type Test struct {
+	Instances []string `json:"instances"` // one, or those of a sync group
+	// Finding is a name from Facts.Host, or the address and port of a service whose probes fail.
+	Finding string `json:"finding"`
+	// Peer, if set, must answer every ping. Otherwise the probes may have failed because of this host's own link.
+	Peer netip.Addr `json:"peer,omitzero"`
+	// Clients asks the service's owner only whether a real client connects.
+	Clients bool `json:"clients,omitempty"`
+}
+
+// ClientsConnect is the case of the remark that one does.
+const ClientsConnect = "clients-connect"
+
+// Service returns the service that the finding names, or the zero value.
+func (t Test) Service() netip.AddrPort {
+	service, _ := netip.ParseAddrPort(t.Finding)
+	return service
+}

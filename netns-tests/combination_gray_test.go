@@ -1,0 +1,70 @@
+package netnstests
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+)
+
+// healable sites elect their owners, and have no BGP session that would notice the fault first.
+func healable(c combination) bool { return steerable(c) && !speaksBGP(c) }
+
+// grayAction has a fault on a backup, which moves nothing, and then on the owner. A site has only one automatic failover
+// in ten minutes, so later gray actions end with the backup.
+func grayAction(limit time.Duration, set func(s *combinedSite, d string, on bool)) func(*combinedSite, *rand.Rand) {
+	return func(s *combinedSite, r *rand.Rand) {
+		first := !s.file.heal
+		if s.file.heal = true; first {
+			s.judge.step("push heal on", promise{watch: restartWatch}, s.push)
+		}
+		backup := s.backup(r)
+		if s.judge.owner[s.vips()[1]] == backup { // without a sync group and preemption, it may own the other VIP
+			return
+		}
+		s.judge.step("impair the backup "+backup, promise{lasts: true}, func() {
+			set(s, backup, true)
+			s.comesToPrint(limit, s.owner(), "status -o json", `"code": "path.finding"`)
+		})
+		s.judge.step("repair the backup "+backup, promise{}, func() { set(s, backup, false) })
+		if !first {
+			return
+		}
+		d := s.owner()
+		s.judge.step("wait until the backup can take over", promise{watch: 20 * time.Second}, func() {})
+		p := promise{outage: limit, to: anyOther, only: s.usedBy(d), lasts: true}
+		s.judge.step("impair the owner "+d, p.because("failed-clients", s.running()...), func() { set(s, d, true) })
+		s.judge.step("repair "+d, s.failback().because("failover-ended", s.running()...), func() { set(s, d, false) })
+	}
+}
+
+// loseRoute first waits for the minute after a move in which a notify script may be what removes a route.
+func (s *combinedSite) loseRoute(r *rand.Rand) {
+	if s.has(withNotify) {
+		s.judge.step("wait for the routes to settle", promise{watch: 65 * time.Second}, func() {})
+	}
+	grayAction(lostRoute.limit, (*combinedSite).setRouteLost)(s, r)
+}
+
+func (s *combinedSite) setRouteLost(d string, on bool) {
+	verb := either(on, "del", "add")
+	s.ip(d, "route "+verb+" default via "+addresses["gw"], "route "+verb+" ::/0 via fd02::1")
+}
+
+func (s *combinedSite) setGatewaySilent(d string, on bool) {
+	command := either(on, "neighbour replace %s dev eth0 lladdr 02:00:00:00:00:99 nud permanent", "neighbour del %s dev eth0")
+	s.ip(d, fmt.Sprintf(command, addresses["gw"]), fmt.Sprintf(command, "fd02::1"))
+}
+
+func (s *combinedSite) setWrongMTU(d string, on bool) {
+	s.check(s.lab.Switch().Command(s.ctx, "ip", "link", "set", d, "mtu", either(on, "1400", "1500")).Run())
+}
+
+func (s *combinedSite) setPortClosed(d string, on bool) {
+	if s.needsIPVS() { // a guest has no nftables
+		rule := either(on, " -A", " -D") + " INPUT -p tcp --dport 80 --syn -j DROP"
+		s.sh(d, "iptables-legacy"+rule+either(s.has(ipv4Only), "", "; ip6tables-legacy"+rule))
+		return
+	}
+	s.sh(d, either(on, fmt.Sprintf("nft 'table inet closed { chain in { type filter hook input priority 0; "+
+		"iifname != lo tcp dport %d drop; }; }'", localPort), "nft delete table inet closed"))
+}

@@ -1,0 +1,56 @@
+package directors
+
+import (
+	"slices"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/internal/forecast"
+	"quorate/node"
+)
+
+// healing returns the automatic failover that keeps an instance from an owner that failed clients. That director may
+// see nothing wrong itself, so its fitness does not tell.
+func (d All) healing(instance string) (_ node.VIPOrder, is bool) {
+	about := d.about(instance)
+	at := slices.IndexFunc(d.Orders, func(o node.VIPOrder) bool {
+		return o.Kind() == node.OverrideHealing && o.Until.IsZero() && about(o)
+	})
+	if at < 0 {
+		return node.VIPOrder{}, false
+	}
+	return d.Orders[at], true
+}
+
+// unsuspected leaves out the director that has failed clients, unless it is the only backup.
+func (d All) unsuspected(backups []forecast.Director, instance string) []forecast.Director {
+	if o, is := d.healing(instance); is && len(backups) > 1 {
+		return slices.DeleteFunc(backups, func(b forecast.Director) bool { return b.Name == o.Replaces })
+	}
+	return backups
+}
+
+// checkSuspect refuses an operator's move to that director.
+func (d All) checkSuspect(instance, to string) error {
+	if o, is := d.healing(instance); is && o.Replaces == to && !d.Insist {
+		return refuse("once "+to+" is repaired: clusterctl failover --undo "+shellescape.Quote(instance)+
+			". To move the VIP anyway, add --force", "%s has failed the clients of %s, which was %v", to, instance, o)
+	}
+	return nil
+}
+
+// handOn gives the automatic failover of a drained director's instance to its successor. Otherwise the director that has
+// failed clients would win the election.
+func (d All) handOn(in node.InstanceStatus, to string, drain node.VIPOrder, orders []node.VIPOrder) (_ []node.VIPOrder, did bool) {
+	o, is := d.healing(in.Name)
+	if !is || o.Replaces == to || drain.Local {
+		return orders, false
+	}
+	o.Node, o.By = to, drain.By // its time stays, so that the pause does not begin again
+	d.Orders, d.Insist = orders, true
+	handed, _, err := d.Failover(in.Name, o)
+	if err != nil {
+		return orders, false
+	}
+	return handed, true
+}

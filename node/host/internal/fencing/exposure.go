@@ -1,0 +1,132 @@
+package fencing
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"quorate/config"
+	"quorate/node/host/internal/listeners"
+	"quorate/node/host/internal/nft"
+)
+
+// managementPorts are those of clusterd, and of programs that administer or monitor a host: SSH, DHCP, rpcbind, NTP,
+// SNMP, BGP, BFD, mDNS, LLMNR, NRPE, node_exporter and Zabbix. They listen on all addresses, but no client uses a VIP
+// for them.
+var managementPorts = []uint16{22, 68, 111, 123, 161, 179, 546, 3784, 4784, 5353, 5355, 5666, 8377, 9100, 9377, 10050}
+
+// firstEphemeralPort is Linux's default. A UDP socket from here on belongs to a client, such as a resolver.
+const firstEphemeralPort = 32768
+
+// narrowAfter is for how long the whole fence outlasts its reason, so that a service's restart changes nothing.
+const narrowAfter = time.Minute
+
+// balancer is what the configuration says about the use of the VIPs.
+type balancer struct {
+	is bool // there is a virtual_server
+	// whole is why the configuration needs the whole fence nevertheless, or "".
+	whole  string
+	probed []uint16 // the ports of vip_probe lines
+}
+
+func balancerOf(c *config.Config, leased bool) balancer {
+	b := balancer{is: len(c.VirtualServers) > 0}
+	for _, p := range c.Cluster.Probes {
+		b.probed = append(b.probed, p.V.Port())
+	}
+	switch {
+	case leased:
+		b.whole = "the cluster uses leases"
+	case slices.ContainsFunc(c.Instances, hasVirtualMAC): // any reply would draw that address back to this switch port
+		b.whole = "an instance has a virtual MAC address"
+	}
+	return b
+}
+
+func hasVirtualMAC(i *config.Instance) bool {
+	return i.UseVMAC != nil || i.VMACAddr.V || slices.ContainsFunc(i.Addresses(), func(a config.Address) bool { return a.UseVMAC })
+}
+
+// exposure is the last reason for which a balancer needs the whole fence.
+type exposure struct {
+	why    string
+	seenAt time.Duration
+	logged string
+}
+
+// note takes the result of request.exposure, and reports whether the fence must change.
+func (e *exposure) note(now time.Duration, why string) (changed bool) {
+	was := e.why
+	if why != "" || now-e.seenAt >= narrowAfter {
+		e.why, e.seenAt = why, now
+	}
+	return (was == "") != (e.why == "")
+}
+
+// logScope says which fence a balancer's VIPs have, if that has changed.
+func (f *Fencer) logScope(spec *nft.FenceSpec) {
+	why := cmp.Or(f.balancer.whole, f.exposed.why)
+	text := "the fence also drops client packets, which slows down forwarding, because " + why
+	if why == "" {
+		text = "the fence stops only ARP and neighbour discovery, because the VIPs serve only IPVS"
+	}
+	if !f.balancer.is {
+		f.exposed.logged = ""
+	} else if len(spec.VIPs) > 0 && text != f.exposed.logged {
+		f.exposed.logged = text
+		f.host.Log.Info(text)
+	}
+}
+
+// exposure returns why the host needs the whole fence, or "". It does not ask if the configuration decides.
+func (r request) exposure() string {
+	if r.spec == nil || !r.balancer.is || r.balancer.whole != "" {
+		return ""
+	}
+	return r.balancer.exposure(r.spec.VIPs)
+}
+
+// exposure returns why packets for the VIPs may reach something other than IPVS, or "" if they cannot.
+func (b balancer) exposure(vips []netip.Addr) (why string) {
+	if len(vips) == 0 {
+		return ""
+	}
+	legacy, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names") // missing without iptables-legacy
+	legacy6, _ := os.ReadFile("/proc/thread-self/net/ip6_tables_names")
+	if slices.Contains(strings.Fields(string(legacy)+string(legacy6)), "nat") {
+		return "iptables-legacy has a nat table"
+	}
+	switch table, err := nft.DNATTable(); {
+	case err != nil:
+		return "the NAT rules cannot be read: " + err.Error()
+	case table != "":
+		return "the nftables table " + table + " has DNAT rules"
+	}
+	sockets, err := listeners.List()
+	if err != nil {
+		return "clusterd " + err.Error()
+	}
+	for _, s := range sockets {
+		if b.serves(s, vips) {
+			return fmt.Sprintf("a program listens on %v", s)
+		}
+	}
+	return ""
+}
+
+// serves reports whether a socket may have clients that use one of the VIPs.
+func (b balancer) serves(s listeners.Socket, vips []netip.Addr) bool {
+	if s.Transparent { // TPROXY can lead any packet to it
+		return true
+	}
+	if !s.Addr().IsUnspecified() {
+		return slices.ContainsFunc(vips, func(vip netip.Addr) bool { return vip.WithZone("") == s.Addr() })
+	}
+	isClient := s.UDP && s.Port() >= firstEphemeralPort
+	manages := slices.Contains(managementPorts, s.Port()) && !slices.Contains(b.probed, s.Port())
+	return !s.OnLoopback && !isClient && !manages
+}
