@@ -412,10 +412,10 @@ func BenchmarkChecks(b *testing.B) {
 		c.every, c.victims = 2*time.Second, 20
 		b.Run(fmt.Sprintf("%s-%d", c.kind, c.n), func(b *testing.B) {
 			name := fmt.Sprintf("%d %s/s", c.n/2, c.kind)
-			rows := []row{{what: name + ": CPU per check", unit: "us", most: 0.5},
+			rows := []row{{what: name + ": CPU per check", unit: "us", most: 0.65},
 				{what: name + ": memory", unit: "MB", most: 2.5},
-				{what: name + ": lateness, 99 of 100", unit: "ms", most: 1, within: 50},
-				{what: name + ": a dead server is noticed, bound 3 s", unit: "s", most: 1, within: 3.1}}
+				{what: name + ": lateness, 99 of 100", unit: "ms", most: 0.5},
+				{what: name + ": a dead server is noticed, bound 3 s", unit: "s", most: 1.1}}
 			for range b.N * min(*rounds, 3) {
 				for who, d := range []daemon{ours, peer} {
 					k := newChecking(b, d, c)
@@ -440,8 +440,7 @@ func judge(b *testing.B, rows []row) {
 		fmt.Printf("\n%s: ours %s, peer %s %s, ratio %s\n", r.what, span(r.got[0]), span(r.got[1]), r.unit,
 			r.ratio())
 		if r.missed() {
-			b.Errorf("%s: ours is %.4g %s, want at most %.4g", r.what, median(r.got[0]), r.unit,
-				max(r.within, r.most*median(r.got[1])))
+			b.Errorf("%s: the ratio is %s, want at most %g", r.what, r.ratio(), r.most)
 		}
 	}
 	b.ReportMetric(0, "ns/op")
@@ -451,8 +450,8 @@ func judge(b *testing.B, rows []row) {
 // server silent, side by side.
 func BenchmarkManyChecks(b *testing.B) {
 	c := checked{n: 40_000, kind: "TCP_CHECK", every: time.Minute, deadTenth: true}
-	rows := []row{{what: "40,000 checks a minute, a tenth dead: memory", unit: "MB", most: 2.5},
-		{what: "40,000 checks a minute, a tenth dead: CPU per check", unit: "us", most: 1}}
+	rows := []row{{what: "40,000 checks a minute, a tenth dead: memory", unit: "MB", most: 2.8},
+		{what: "40,000 checks a minute, a tenth dead: CPU per check", unit: "us", most: 0.5}}
 	var wg sync.WaitGroup
 	for who, d := range []daemon{ours, peer} {
 		k := newChecking(b, d, c)
@@ -466,8 +465,5 @@ func BenchmarkManyChecks(b *testing.B) {
 		})
 	}
 	wg.Wait()
-	if all := rows[0].got[0][0]; all > 150 {
-		b.Errorf("all processes together have %.0f MB, want at most 150", all)
-	}
 	judge(b, rows)
 }

@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/conntab"
 	"quorate/internal/testenv"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
@@ -36,9 +38,8 @@ func onIPVS(b *testing.B) bool {
 		b.Fatal(err)
 	}
 	code, err := uml.Run(context.Background(), uml.Job{MemoryMB: 1024, Timeout: 9 * time.Minute,
-		Stdout: os.Stdout,
-		// With the default of 12 each connection is looked for among dozens: see docs/ipvs.md.
-		KernelArgs: []string{"ip_vs.conn_tab_bits=18"},
+		Stdout:     os.Stdout,
+		KernelArgs: []string{fmt.Sprint("ip_vs.conn_tab_bits=", conntab.PackagedBits)},
 		Argv:       []string{self, "-test.run=^$", "-test.bench=^" + b.Name() + "$", "-test.benchtime=1x"},
 		Env: []string{flowsGuest + "=1", binEnv + "=" + os.Getenv(binEnv), "BENCH_LOG=" +
 			os.Getenv("BENCH_LOG")}})
@@ -79,6 +80,10 @@ type balancing struct {
 	tables map[string]ipvs.Backend
 	opened int
 	raw    int // socket
+	// A packet allocates nothing, because the garbage collector would be measured with it.
+	buffer  [80]byte
+	to      unix.SockaddrInet4
+	closers []io.Closer // besides the tables
 }
 
 // newBalancing has the directors share connections.
@@ -93,7 +98,7 @@ func newBalancing(p *pair) *balancing {
 // newClients adds the client and the real server.
 func newClients(p *pair) *balancing {
 	p.Helper()
-	f := &balancing{pair: p, tables: map[string]ipvs.Backend{}}
+	f := &balancing{pair: p, tables: map[string]ipvs.Backend{}, to: unix.SockaddrInet4{Addr: vipAddr.As4()}}
 	_, err := p.lab.AddHost("rs", "10.9.0.21/24")
 	p.try(err)
 	client, err := p.lab.AddHost("client", "10.9.0.20/24")
@@ -121,7 +126,7 @@ func (f *balancing) warmUp() {
 // newMulticast is keepalived with the kernel's own sync daemon.
 func newMulticast(b *testing.B, conf string) *balancing {
 	b.Helper()
-	lab, err := netns.New(netns.Options{})
+	lab, err := netns.New(labFor(conf))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -150,18 +155,22 @@ func (f *balancing) send(packets ...byte) {
 
 // segments sends packets with the given TCP flags on the connection with a number.
 func (f *balancing) segments(conn int, packets ...byte) {
-	from, port := netip.AddrFrom4([4]byte{10, 9, 0, byte(200 + conn/50_000)}), 10_000+conn%50_000
+	from := netip.AddrFrom4([4]byte{10, 9, 0, byte(200 + conn/50_000)})
 	for _, flags := range packets {
-		f.packet(from, unix.IPPROTO_TCP,
-			[]byte{byte(port >> 8), byte(port), 0, 80, 0, 0, 0, 1, 0, 0, 0, 1, 5 << 4, flags, 0xff, 0xff, 0, 0, 0, 0})
+		f.packet(from, unix.IPPROTO_TCP, segment(10_000+conn%50_000, 80, flags))
 	}
+}
+
+func segment(from int, to, flags byte) []byte {
+	return []byte{byte(from >> 8), byte(from), 0, to, 0, 0, 0, 1, 0, 0, 0, 1, 5 << 4, flags, 0xff, 0xff, 0, 0, 0, 0}
 }
 
 // packet sends to the VIP. IPVS does not look at the checksum of what it does not change.
 func (f *balancing) packet(from netip.Addr, protocol byte, payload []byte) {
-	b := append(make([]byte, 0, 64), 0x45, 0, 0, 0, 0, 0, 0, 0, 64, protocol, 0, 0) // the kernel adds the length
-	b = append(append(append(b, from.AsSlice()...), vipAddr.AsSlice()...), payload...)
-	f.try(unix.Sendto(f.raw, b, 0, &unix.SockaddrInet4{Addr: vipAddr.As4()}))
+	b := append(f.buffer[:0], 0x45, 0, 0, 0, 0, 0, 0, 0, 64, protocol, 0, 0) // the kernel adds the length
+	source := from.As4()
+	b = append(append(append(b, source[:]...), f.to.Addr[:]...), payload...)
+	f.try(unix.Sendto(f.raw, b, 0, &f.to))
 }
 
 var vipAddr = netip.MustParseAddr(vip)
@@ -215,11 +224,11 @@ func BenchmarkFlowsLatency(b *testing.B) {
 	loads := []struct {
 		rate, conns int
 		most        float64 // of what the kernel's own takes, which is faster when there is more to tell
-	}{{1, 20, 0.25}, {20, 200, 0.25}, {200, 1000, 1}}
+	}{{1, 20, 0.08}, {20, 200, 0.09}, {200, 1000, 0.65}}
 	rows := make([]row, 0, 3*len(loads))
 	for _, l := range loads {
 		name := fmt.Sprintf("connection to the other kernel, %d new/s: ", l.rate)
-		rows = append(rows, row{what: name + "median", unit: "ms", most: l.most, within: 80},
+		rows = append(rows, row{what: name + "median", unit: "ms", most: l.most},
 			row{what: name + "9 of 10", unit: "ms"}, row{what: name + "longest", unit: "ms"})
 	}
 	m := newMembers(b, 2)

@@ -92,6 +92,5 @@ func BenchmarkFlowsMany(b *testing.B) {
 		{what: "connections lost of 100,000", unit: "-", most: 1, got: [2][]float64{{float64(lost)}, {0}}},
 		{what: "and of those when a director starts", unit: "-", most: 1,
 			got: [2][]float64{{float64(all - f.has("d2"))}, {0}}},
-		{what: "100,000 connections to a director that starts", unit: "s", most: 1, within: 2,
-			got: [2][]float64{{joined.Seconds()}, {0}}}})
+		{what: "100,000 connections to a director that starts", unit: "s", got: [2][]float64{{joined.Seconds()}}}})
 }

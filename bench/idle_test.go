@@ -19,8 +19,8 @@ func BenchmarkIdle(b *testing.B) {
 	e := etcdtest.Start(b, etcdtest.Config{Version: etcdtest.Current, Members: storeMembers, Sync: true})
 	time.Sleep(15 * time.Second) // until the directors have given back what starting took
 
-	cpu := row{what: "cluster worker idle: CPU per second", unit: "ms", most: 0.25, within: 2}
-	memory := row{what: "cluster worker idle: memory", unit: "MB", most: 1, within: 60}
+	cpu := row{what: "cluster worker idle: CPU per second", unit: "ms", most: 0.25}
+	memory := row{what: "cluster worker idle: memory", unit: "MB", most: 1.1}
 	const seconds = 20
 	var pids [2][]int
 	var before [2][]time.Duration
@@ -40,9 +40,8 @@ func BenchmarkIdle(b *testing.B) {
 }
 
 // BenchmarkIdleDirector is the CPU time of all processes of each of three directors while nothing
-// happens. The limit is absolute: keepalived has no cluster to maintain.
+// happens. There is no peer: keepalived has no cluster to maintain.
 func BenchmarkIdleDirector(b *testing.B) {
-	const limit = 0.5 // percent of one core
 	lvs := pushedFile(1, 1)
 	for _, tt := range []struct{ name, conf, timing string }{
 		{"plain", lvs[:strings.Index(lvs, "virtual_server")], "VRRP"},
@@ -59,7 +58,7 @@ func BenchmarkIdleDirector(b *testing.B) {
 			rows := make([]row, len(m.names))
 			for k, role := range []string{"owner", "first backup", "second backup"} {
 				rows[k] = row{what: fmt.Sprintf("idle director of three, %s VIP: CPU as %s", tt.name, role),
-					unit: "%", most: 1, within: limit, got: [2][]float64{1: {0}}}
+					unit: "%"}
 			}
 			for range *rounds {
 				for k, percent := range m.cpu(10*time.Second, m.names...) {

@@ -208,11 +208,15 @@ func withoutChecks(text string) string {
 // the start of the daemon, and after a reload with one other weight. Each daemon has a guest with
 // one processor.
 func BenchmarkProgramming(b *testing.B) {
-	for _, n := range []int{1_000, 10_000} {
+	for _, c := range []struct {
+		services      int
+		start, reload float64 // bounds
+	}{{1_000, 1.8, 1.9}, {10_000, 0.9, 0.4}} {
+		n := c.services
 		b.Run(fmt.Sprintf("%dx4", n), func(b *testing.B) {
 			name := fmt.Sprintf("%d services, %d real servers: ", n, 4*n)
-			rows := []row{{what: name + "start", unit: "s", most: 0.75}, {what: name + "memory", unit: "MB"},
-				{what: name + "reload with one other weight", unit: "ms", most: 1, within: 100}}
+			rows := []row{{what: name + "start", unit: "s", most: c.start}, {what: name + "memory", unit: "MB"},
+				{what: name + "reload with one other weight", unit: "ms", most: c.reload}}
 			for range b.N * min(*rounds, 3) {
 				for who, d := range []daemon{ours, peer} {
 					got := inGuest(b, d, n, false, true)

@@ -63,8 +63,8 @@ func BenchmarkManyDaemons(b *testing.B) {
 		}
 		return sum
 	}
-	cpu := row{what: "50 idle daemons: CPU", unit: "%", most: 3}
-	memory := row{what: "50 idle daemons: memory", unit: "MB", most: 3}
+	cpu := row{what: "50 idle daemons: CPU", unit: "%", most: 8.5}
+	memory := row{what: "50 idle daemons: memory", unit: "MB", most: 4.5}
 	before := used()
 	time.Sleep(window)
 	for k, after := range used() {

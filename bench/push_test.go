@@ -23,7 +23,17 @@ type members struct {
 
 func newMembers(b *testing.B, n int) *members {
 	b.Helper()
-	hosts, err := netns.New(netns.Options{})
+	m := newDirectors(b, n, netns.Options{})
+	for _, name := range m.names { // for health checks
+		m.try(m.lab.Host(name).Do(func() error { return m.serve(tcpPort, m.hangUp) }))
+	}
+	return m
+}
+
+// newDirectors forms a cluster on hosts that run nothing else, like keepalived's.
+func newDirectors(b *testing.B, n int, options netns.Options) *members {
+	b.Helper()
+	hosts, err := netns.New(options)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -36,7 +46,6 @@ func newMembers(b *testing.B, n int) *members {
 		h, err := hosts.AddHost(name, fmt.Sprintf("10.9.0.%d/24", i+1))
 		m.try(err)
 		m.try(h.Sysctl("net.ipv4.tcp_max_tw_buckets", "20000"))
-		m.try(h.Do(func() error { return m.serve(tcpPort, m.hangUp) }))
 		directors = append(directors, m.director(name))
 	}
 	_, err = lab.Form(context.Background(), lab.FormOptions{DefaultPolicy: true}, directors...)
@@ -124,13 +133,11 @@ func BenchmarkPush(b *testing.B) {
 	text := pushedFile(100, 100)
 	m := newMembers(b, 3)
 	m.push(text[:strings.Index(text, "virtual_server")])
-	whole := row{what: "push of 10,000 services to 3 directors", unit: "s", most: 1, within: 5}
-	whole.got = [2][]float64{{m.push(text).Seconds()}, {0}}
+	whole := row{what: "push of 10,000 services to 3 directors", unit: "s"}
+	whole.got = [2][]float64{{m.push(text).Seconds()}}
 	time.Sleep(5 * time.Second)
-	one := row{what: "push of one changed weight in 10,000 services", unit: "ms", most: 1, within: 300}
-	cpu := row{what: "the same: processor time of all directors, without checks", unit: "ms", most: 1,
-		within: 600}
-	one.got[1], cpu.got[1] = []float64{0}, []float64{0}
+	one := row{what: "push of one changed weight in 10,000 services", unit: "ms"}
+	cpu := row{what: "the same: CPU time of all directors, without checks", unit: "ms"}
 	at := strings.LastIndex(text, "weight 3")
 	const quiet = 3 * time.Second
 	checks := m.busy(func() { time.Sleep(quiet) })

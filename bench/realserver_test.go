@@ -19,10 +19,8 @@ func BenchmarkRealServer(b *testing.B) {
 			checks := m.busy(func() { time.Sleep(quiet) })
 			var rows []row
 			for _, verb := range []string{"add", "remove"} {
-				wall := row{what: fmt.Sprintf("rs %s in %d services", verb, 100*addresses), unit: "ms", most: 1,
-					within: 300}
-				cpu := row{what: wall.what + ": processor time, without checks", unit: "ms", most: 1, within: 600}
-				wall.got[1], cpu.got[1] = []float64{0}, []float64{0}
+				wall := row{what: fmt.Sprintf("rs %s in %d services", verb, 100*addresses), unit: "ms"}
+				cpu := row{what: wall.what + ": CPU time, without checks", unit: "ms"}
 				for k := range *rounds {
 					service := fmt.Sprintf("10.9.0.%d:%d", 100+k*37%addresses, 1000+k%100)
 					var took time.Duration

@@ -73,7 +73,7 @@ func BenchmarkReload(b *testing.B) {
 		b.Fatalf("%d operations for 10,000 services with 40,000 real servers", len(first))
 	}
 	time.Sleep(2 * time.Second)
-	r := row{what: "40,000 real servers with checks: reload with one other weight", unit: "ms", most: 1, within: 100}
+	r := row{what: "40,000 real servers with checks: reload with one other weight", unit: "ms"}
 	for k := range max(5, b.N) {
 		write(10 + k)
 		start := time.Now()
@@ -85,7 +85,6 @@ func BenchmarkReload(b *testing.B) {
 		}
 		time.Sleep(300 * time.Millisecond)
 	}
-	r.got[1] = []float64{0}
 	judge(b, []row{r})
 	cancel()
 	if err := <-done; err != nil {

@@ -96,8 +96,9 @@ func BenchmarkScale(b *testing.B) {
 		n        int
 		version  int
 		interval time.Duration
-		owner    float64 // limit of the owner's CPU time, as a multiple of keepalived's
-	}{{255, 2, time.Second, 0.5}, {255, 3, 100 * time.Millisecond, 1}, {1000, 2, time.Second, 1}} {
+		// bounds, as multiples of keepalived's figures
+		owner, backup, memory float64
+	}{{255, 2, time.Second, 0.9, 1.3, 4.3}, {255, 3, 100 * time.Millisecond, 1, 1.05, 4.3}, {1000, 2, time.Second, 0.6, 1.1, 7.2}} {
 		interval := strconv.FormatFloat(tt.interval.Seconds(), 'f', -1, 64)
 		name := fmt.Sprintf("%d instances, v%d %s s", tt.n, tt.version, interval)
 		b.Run(strings.NewReplacer(" ", "-", ",", "").Replace(name), func(b *testing.B) {
@@ -116,9 +117,9 @@ func BenchmarkScale(b *testing.B) {
 				}
 				rows := []row{
 					{what: name + ": CPU as owner", unit: "%", most: tt.owner, got: [2][]float64{cpu[0]}},
-					{what: name + ": CPU as backup", unit: "%", most: 1, got: [2][]float64{cpu[1]}},
-					{what: name + ": memory as owner", unit: "MB", most: 6, got: [2][]float64{{p.memory("a")}}},
-					{what: name + ": memory as backup", unit: "MB", most: 6, got: [2][]float64{{p.memory("b")}}},
+					{what: name + ": CPU as backup", unit: "%", most: tt.backup, got: [2][]float64{cpu[1]}},
+					{what: name + ": memory as owner", unit: "MB", most: tt.memory, got: [2][]float64{{p.memory("a")}}},
+					{what: name + ": memory as backup", unit: "MB", most: tt.memory, got: [2][]float64{{p.memory("b")}}},
 				}
 				var apart []float64
 				times := *rounds

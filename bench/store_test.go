@@ -182,10 +182,10 @@ func BenchmarkStore(b *testing.B) {
 	const span = time.Second
 	stores := [2]cluster3{startOwn(b, false), startEtcd(b)}
 	rows := []row{}
-	note := func(k int, what, unit string, most, within, v float64) {
+	note := func(k int, what, unit string, most, v float64) {
 		i := slices.IndexFunc(rows, func(r row) bool { return r.what == what })
 		if i < 0 {
-			i, rows = len(rows), append(rows, row{what: what, unit: unit, most: most, within: within})
+			i, rows = len(rows), append(rows, row{what: what, unit: unit, most: most})
 		}
 		rows[i].got[k] = append(rows[i].got[k], v)
 	}
@@ -198,16 +198,16 @@ func BenchmarkStore(b *testing.B) {
 				if d.Err != "" || len(d.Writes) == 0 {
 					b.Fatalf("%d writers: %s", n, d.Err)
 				}
-				note(k, name+"time per write", "us", 0.5, 0,
+				note(k, name+"time per write", "us", map[int]float64{1: 0.85, 64: 0.6, 256: 0.55}[n],
 					float64(span.Microseconds())/float64(len(d.Writes)))
-				note(k, name+"p50", "ms", 0, 0, ms(d.Writes[len(d.Writes)/2]))
-				note(k, name+"p99", "ms", 0, 0, ms(d.Writes[len(d.Writes)*99/100]))
+				note(k, name+"p50", "ms", 0, ms(d.Writes[len(d.Writes)/2]))
+				note(k, name+"p99", "ms", 0, ms(d.Writes[len(d.Writes)*99/100]))
 			}
 		}
 	}
 	for range max(*rounds/3, 1) {
 		for k, s := range stores {
-			note(k, "store, 16 writers, 100 watchers: time per event", "us", 1, 0,
+			note(k, "store, 16 writers, 100 watchers: time per event", "us", 0.55,
 				float64(span.Microseconds())/float64(spread(s, leaders[k], 16, 100, span).Events))
 		}
 	}
@@ -215,7 +215,7 @@ func BenchmarkStore(b *testing.B) {
 		lead := s.leader()
 		s.kill(lead)
 		d := s.load((lead+1)%storeMembers, load{First: true})
-		note(k, "store, leader killed: first write", "ms", 0.01, 150, ms(d.Writes[0]))
+		note(k, "store, leader killed: first write", "ms", 0.03, ms(d.Writes[0]))
 	}
 	judge(b, rows)
 }

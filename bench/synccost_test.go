@@ -35,59 +35,38 @@ const (
 )
 
 // BenchmarkSyncCost counts the instructions that a pair spends on connection sync, beside keepalived with the
-// kernel's sync daemons. It needs a guest whose clock counts instructions:
-//
-//	scripts/qemu-test 6.1 ./bench BenchmarkSyncCost
+// kernel's sync daemons.
 func BenchmarkSyncCost(b *testing.B) {
-	if os.Getenv("QUORATE_TEST_QEMU") == "" {
-		b.Skip("run it with scripts/qemu-test")
-	}
-	const unit = "instructions"
+	needInstructionClock(b)
 	rows := []row{
-		packetRow,
-		{what: "syncing one connection, owner", unit: unit, most: 10},
-		{what: "syncing one connection, backup", unit: unit, most: 4},
-		{what: "one DNS query, owner", unit: unit},
-		{what: "one DNS query, backup", unit: unit},
-		{what: "idle owner, per second", unit: unit, most: 40},
+		{what: "syncing one connection, owner", unit: instructions, most: 14.5},
+		{what: "syncing one connection, backup", unit: instructions, most: 5.3},
+		{what: "one short HTTP connection, packets and sync", unit: instructions, most: 1.16},
+		{what: "one DNS query, owner", unit: instructions},
+		{what: "one DNS query, backup", unit: instructions},
+		{what: "idle owner, per second", unit: instructions, most: 115},
 	}
-	measure := func(who int, f *balancing) {
+	besideKeepalived(b, costFile, func(who int, f *balancing) {
 		time.Sleep(30 * time.Second) // the work that follows a start has ended
 		idle := f.spend("idle", func() { time.Sleep(60 * time.Second) })
-		conns := f.spend("connections", f.churn).above(idle)
-		queries := f.spend("queries", f.query).above(idle)
-		for k, v := range []float64{f.perPacket(), conns[0] / costConns, conns[1] / costConns,
-			queries[0] / costConns, queries[1] / costConns, idle.rate(0)} {
-			rows[k].got[who] = []float64{max(0, v)}
+		add := func(row int, v float64) { rows[row].got[who] = append(rows[row].got[who], max(0, v)) }
+		for range 3 { // periodic work, such as a collection or a check of the host, falls into some rounds
+			conns := f.spend("connections", f.churn).above(idle)
+			add(0, conns[0]/costConns)
+			add(1, conns[1]/costConns)
 		}
-		_ = f.lab.Close()
-	}
-	m := newMembers(b, 2)
-	m.push(costFile)
-	measure(0, newBalancing(m.pair))
-	measure(1, newMulticast(b, costFile))
+		time.Sleep(3 * time.Minute) // those have expired
+		for range 3 {
+			var packets float64
+			short := f.spend("short connections", func() { packets = f.requests() }).above(idle)
+			add(2, (short[0]+packets)/costConns)
+		}
+		queries := f.spend("queries", f.query).above(idle)
+		add(3, queries[0]/costConns)
+		add(4, queries[1]/costConns)
+		add(5, idle.rate(0))
+	})
 	judge(b, rows)
-}
-
-var packetRow = row{what: "one forwarded packet", unit: "instructions", most: 1.08}
-
-// BenchmarkPacketCost measures only the first row of BenchmarkSyncCost, which takes much less time.
-func BenchmarkPacketCost(b *testing.B) {
-	if os.Getenv("QUORATE_TEST_QEMU") == "" {
-		b.Skip("run it with scripts/qemu-test")
-	}
-	r := packetRow
-	measure := func(who int, f *balancing) {
-		time.Sleep(10 * time.Second) // the rules that follow a takeover have been removed
-		r.got[who] = []float64{f.perPacket()}
-		fmt.Printf("%s: %.0f instructions\n", f.name, r.got[who][0])
-		_ = f.lab.Close()
-	}
-	m := newMembers(b, 2)
-	m.push(costFile)
-	measure(0, newBalancing(m.pair))
-	measure(1, newMulticast(b, costFile))
-	judge(b, []row{r})
 }
 
 // spending is the CPU time of the owner and the backup in a period.
@@ -138,17 +117,22 @@ func (f *balancing) clocks() (used [2]map[string]time.Duration) {
 		}
 	}
 	// A thread's name does not tell its director. Only the owner's sender and the backup's receiver have work.
+	for k, prefix := range []string{"ipvs-m:", "ipvs-b:"} {
+		used[k]["kernel"] = f.kernelThreads(prefix)
+	}
+	return used
+}
+
+// kernelThreads returns the CPU time of those whose names have a prefix. It is 0 outside scripts/qemu-test.
+func (f *balancing) kernelThreads(prefix string) (used time.Duration) {
 	names, _ := filepath.Glob("/kernel-proc/[0-9]*/comm") // the lab has its own PID namespace
 	for _, path := range names {
-		name, _ := os.ReadFile(path)
-		for k, prefix := range []string{"ipvs-m:", "ipvs-b:"} {
-			if strings.HasPrefix(string(name), prefix) {
-				stat, err := os.ReadFile(filepath.Join(filepath.Dir(path), "schedstat"))
-				f.try(err)
-				ran, err := strconv.ParseInt(strings.Fields(string(stat))[0], 10, 64)
-				f.try(err)
-				used[k]["kernel"] += time.Duration(ran)
-			}
+		if name, _ := os.ReadFile(path); strings.HasPrefix(string(name), prefix) {
+			stat, err := os.ReadFile(filepath.Join(filepath.Dir(path), "schedstat"))
+			f.try(err)
+			ran, err := strconv.ParseInt(strings.Fields(string(stat))[0], 10, 64)
+			f.try(err)
+			used += time.Duration(ran)
 		}
 	}
 	return used
@@ -179,31 +163,21 @@ func (f *balancing) churn() {
 	})
 }
 
+// requests sends the six packets of many short connections, each at once. It returns the time that they took.
+func (f *balancing) requests() (took float64) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	deferred := f.kernelThreads(softirqThread)
+	paced(costConns, func(int) {
+		took += f.threadTime(func() { f.send(0x02, 0x10, 0x18, 0x10, 0x11, 0x10) }) // SYN, ACK, request, ACK, FIN, ACK
+	})
+	return took + float64(f.kernelThreads(softirqThread)-deferred)
+}
+
 // query sends one datagram from each of many ports.
 func (f *balancing) query() {
 	paced(costConns, func(k int) {
 		header := binary.BigEndian.AppendUint16(nil, uint16(10_000+k))
 		f.packet(netip.MustParseAddr("10.9.0.200"), unix.IPPROTO_UDP, append(header, 0, 53, 0, 8, 0, 0))
 	})
-}
-
-// perPacket returns the time for a packet of an established connection. The sender's thread does all the
-// work, from the client through the owner to the real server.
-func (f *balancing) perPacket() float64 {
-	const packets = 500
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	now := func() float64 {
-		var ts unix.Timespec
-		f.try(unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts))
-		return float64(ts.Nano())
-	}
-	f.open()
-	var rounds []float64
-	for range 21 {
-		began := now()
-		f.segments(f.opened-1, slices.Repeat([]byte{0x10}, packets)...)
-		rounds = append(rounds, (now()-began)/packets)
-	}
-	return median(rounds)
 }

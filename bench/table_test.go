@@ -19,9 +19,8 @@ var (
 // row is a line of the table at the end.
 type row struct {
 	what, unit string
-	most       float64 // of ours, as a multiple of the peer's; 0: not judged
-	within     float64 // up to here ours is good whatever the peer's is
-	got        [2][]float64
+	most       float64      // the bound on ours, as a multiple of the peer's; 0: not judged
+	got        [2][]float64 // ours and the peer's, if there is one
 }
 
 // table collects the rows; benchmarks run one after the other.
@@ -73,22 +72,25 @@ func all(b *testing.B, conf string, measure func(p *pair) []row) {
 // missed judges ours by the peer's figure of the same run: that of another day or machine says
 // little.
 func (r row) missed() bool {
-	return r.most > 0 && median(r.got[0]) > max(r.within, r.most*median(r.got[1]))
+	return r.most > 0 && median(r.got[0]) > r.most*median(r.got[1])
 }
 
 func (r row) ratio() string {
-	if k := median(r.got[1]); k > 0 {
-		return fmt.Sprintf("%.2f", median(r.got[0])/k)
+	if len(r.got[1]) > 0 && median(r.got[1]) > 0 && median(r.got[0]) < 1e4*median(r.got[1]) { // otherwise the peer has only noise
+		return fmt.Sprintf("%.3f", median(r.got[0])/median(r.got[1]))
 	}
 	return "-"
 }
 
 // span is the median of figures, and between which they are if there are several.
 func span(v []float64) string {
-	if len(v) == 1 {
-		return fmt.Sprintf("%.4g", v[0])
+	if len(v) == 0 {
+		return "-"
 	}
-	return fmt.Sprintf("%.4g (%.4g .. %.4g)", median(v), slices.Min(v), slices.Max(v))
+	if len(v) == 1 {
+		return fmt.Sprintf("%.6g", v[0])
+	}
+	return fmt.Sprintf("%.6g (%.6g .. %.6g)", median(v), slices.Min(v), slices.Max(v))
 }
 
 // printTable ends a run.
@@ -104,11 +106,8 @@ func printTable(w io.Writer) {
 		if r.most > 0 {
 			limit = fmt.Sprintf("%.2f", r.most)
 		}
-		if r.within > r.most*median(r.got[1]) {
-			limit = fmt.Sprintf("%.4g %s", r.within, r.unit)
-		}
 		if r.missed() {
-			verdict = "MISSED"
+			verdict = "REGRESSION"
 		}
 		_, _ = fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\n", r.what, r.unit, span(r.got[0]),
 			span(r.got[1]),

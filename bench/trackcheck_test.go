@@ -41,7 +41,7 @@ func BenchmarkTrackedCheck(b *testing.B) {
 		fmt.Sprintf("HTTP_GET {\n connect_port %d\n url { path / }\n }", httpPort),
 		fmt.Sprintf(`script "%s -fs -o /dev/null http://127.0.0.1:%d/"`, curl, httpPort),
 	}
-	rows := []row{{what: "tracked HTTP check, built in against curl: CPU per check", unit: "us", most: 0.1},
+	rows := []row{{what: "tracked HTTP check, built in against curl: CPU per check", unit: "us", most: 0.08},
 		{what: "tracked HTTP check: CPU of the whole daemon per second", unit: "us"}}
 	const seconds = 20
 	var wg sync.WaitGroup
