@@ -70,6 +70,7 @@ func (w *world) killNSD(host string) {
 }
 
 // anycastConf is the example for the lab's addresses, with timeouts that a busy host does not reach.
+// The caller's replacements take precedence.
 func (w *world) anycastConf(replace ...string) string {
 	return strings.NewReplacer(append(replace, "198.51.100.53", routedVIP.String(), "192.168.2.254", "192.168.2.1",
 		"  bfd\n", "  bfd\nbfd_multiplier 50\npassword secret\n", "fall 2", "fall 2\ntimeout 10")...).
@@ -148,7 +149,8 @@ func TestAnycastSites(t *testing.T) {
 		w.check(w.lab.Host(d).Sysctl("net.ipv4.icmp_ratelimit", "0"))
 	}
 	r := w.startBGPRouter(routerlab.FRR, "d1", "d2")
-	file := w.write("a.conf", w.anycastConf("rise 2", "rise 2\ninit_fail"))
+	// The check keeps the example's timeout, which is part of the outage: a dying server can swallow a query.
+	file := w.write("a.conf", w.anycastConf("rise 2", "rise 2\ninit_fail", "fall 2", "fall 2"))
 	w.startNSD("d2")
 	w.startFromFile("d1", file)
 	w.startFromFile("d2", file)
