@@ -28,7 +28,7 @@ func TestReleasedFollowsKeepalived(t *testing.T) {
 	t.Setenv("QUORATE_KEEPALIVED", dropin.DefaultID)
 	stored.EachSchema7(t, func(t *testing.T, a stored.Archive) {
 		var s settings
-		s.stateDir = a.Path("d4")
+		s.stateDir, s.runDir = a.Path("d4"), t.TempDir()
 		for pidFile, served := range map[string]bool{"/run/keepalived.pid": true, "/run/other.pid": false} {
 			if s.pidFile = pidFile; s.servedByMember() != served {
 				t.Errorf("keepalived with %s: served by the member is %t", pidFile, !served)
