@@ -75,7 +75,7 @@ func (p *past) conclude(s *Story, t node.Entry, left *node.Entry, old string, un
 	}
 	if fix := p.between(t.Node, s.Root.Time, t.Time, func(e node.Entry) bool {
 		return e.Event == node.EventConfigApplied && e.Generation > s.Cause.Generation
-	}); fix != nil && heardOwner(t) == "" {
+	}); fix != nil && p.foundNoOwner(t) {
 		s.Root, s.Because = fix, Sentence(*fix)+", which ended the outage. It began on "+s.Because
 		s.Cause, _ = p.causeOf(*fix, t, old)
 	}

@@ -25,6 +25,12 @@ func (p *past) passed(name string, at time.Time) bool {
 	})
 }
 
+// foundNoOwner reports whether a new owner had heard no other, apart from one that was MASTER only for a moment.
+func (p *past) foundNoOwner(t node.Entry) bool {
+	heard := heardOwner(t)
+	return heard == "" || p.passed(p.Addresses[heard], t.Time)
+}
+
 // reign says that a director had the addresses at an instant: by its own word, or since another one
 // gave way to it. One whose journal is not there is known by the latter only.
 type reign struct {

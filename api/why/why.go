@@ -195,7 +195,7 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 	}
 	p.conclude(s, start, left, former, unknown)
 	p.passesAgain(s)
-	if t.To == "MASTER" && left != nil && !GaveWay(*left) && heardOwner(t) == "" &&
+	if t.To == "MASTER" && left != nil && !GaveWay(*left) && p.foundNoOwner(t) &&
 		(old == t.Node || len(ev.Silent) == 0 && t.Time.Sub(left.Time) > api.MoveSpan) {
 		what := "the VIP had no owner for"
 		if left.Event == node.EventVRRPStop && stoppedBy(es, *left) != nil {
