@@ -181,8 +181,11 @@ func (g *Gateway) noteFirst(o Observation) {
 }
 
 // Doubt names a fault that this process has not had the time to confirm, with the route that it concerns. It keeps a
-// director that has just started from preempting.
+// director from preempting when it has just started, or when its link has returned without the route.
 func (g *Gateway) Doubt() (fault string, r Route) {
+	if g.lost && g.bad > 0 && !g.holds {
+		return fitness.NoRoute, g.known
+	}
 	o := g.first
 	if o == nil {
 		return "", Route{}

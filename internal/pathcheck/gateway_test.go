@@ -77,6 +77,17 @@ func TestGatewayFaults(t *testing.T) {
 	}
 }
 
+// A backup does not wait for the confirmation of a missing route, which takes longer than a preemption.
+func TestGatewayDoubtsMissingRoute(t *testing.T) {
+	for steps, want := range map[string]bool{"B.M.dBd-": true, "B.M.dBd-.": false, "B.M.dBd": false, "B.M.-": false,
+		"B--": false} {
+		g := watch(steps)
+		if fault, route := g.Doubt(); (fault != "") != want || want && route != uplink {
+			t.Errorf("%s: %q for %v", steps, fault, route)
+		}
+	}
+}
+
 // link is the path to a gateway.
 type link struct {
 	Gateway
