@@ -147,7 +147,8 @@ func (s *Set) Observe(name string, m supervisor.Message) Update {
 	w := s.find(name)
 	s.mu.Lock()
 	oldErr := w.err
-	complete := w.observe(m, s.self.Now())
+	death := m.Entry != nil && m.Entry.Event == node.EventWorkerDied // no sign of life: the watchdog may have sent it
+	complete := !death && w.observe(m, s.self.Now())
 	u := Update{Complete: complete, Instances: w.report.Instances, Applied: w.applied}
 	s.mu.Unlock()
 	switch {

@@ -49,7 +49,7 @@ func Crashes() int {
 }
 
 // PredecessorDied is the journal's entry, once, about the death of the worker whose place this one
-// has taken. Nobody else writes it: the watchdog has no journal.
+// has taken. In a crash loop, the watchdog has sent it already.
 func PredecessorDied(worker string) (e node.Entry, ok bool) {
 	how := os.Getenv(envDied)
 	_ = os.Unsetenv(envDied)
@@ -134,8 +134,25 @@ func (w *watchdog) crashed(c *child, words ...any) {
 				"retry immediately", backoffMax),
 			"remedy", "look for the cause in the worker's last output, earlier in this log")
 	}
+	if c.crashes >= loopAfter {
+		c.journalDeath()
+	}
 	if c.StandIn != "" && c.delay >= standInFrom {
 		w.standIn(c)
+	}
+}
+
+// journalDeath sends the entry of a death to the cluster worker, in place of a successor that may die before it can.
+func (c *child) journalDeath() {
+	at := slices.IndexFunc(c.conns, func(in inherited) bool { return in.peer == "cluster" })
+	if at < 0 {
+		return
+	}
+	e := node.Entry{Time: time.Now().Round(time.Microsecond), Event: node.EventWorkerDied, Instance: c.Name,
+		Facts: node.Facts{Count: c.crashes}, Detail: c.died + "; it crashes repeatedly", Warn: true}
+	socket, err := c.conns[at].f.SyscallConn()
+	if err == nil && (&Conn{rc: socket}).Send(Message{Kind: KindEntry, Worker: c.Name, Entry: &e}) == nil {
+		c.died = ""
 	}
 }
 
