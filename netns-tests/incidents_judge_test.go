@@ -20,7 +20,7 @@ const (
 	incidentInstance = "WEB"
 	// incidentLimit is how long a view may take to show what it must.
 	incidentLimit = 60 * time.Second
-	// pairAlertLimit is how soon a pair reports the loss of a host (docs/notifications.md).
+	// pairAlertLimit is how soon a pair reports the loss of a host (docs/monitoring.md).
 	pairAlertLimit = 10 * time.Second
 )
 
@@ -80,7 +80,7 @@ func setScene(t *testing.T, in incident) *scene {
 			s.asked = d
 		}
 	}
-	s.ctl(s.asked, "push", s.write("keepalived.conf", s.conf(localPort)), "--watch", "0")
+	s.firstPush()
 	s.awaitClients(theOwner)
 	s.awaitAlert("")
 	s.until("the site is healthy", func() error { return s.recovered(nil) })
@@ -94,6 +94,19 @@ func setScene(t *testing.T, in incident) *scene {
 		}
 	})
 	return s
+}
+
+// firstPush gives the VIP to the owner. The directors can apply a push further apart than their skew times, so
+// the instance gets its further lines, such as nopreempt, only after the election.
+func (s *scene) firstPush() {
+	push := func() { s.ctl(s.asked, "push", s.write("keepalived.conf", s.conf(localPort)), "--watch", "0") }
+	if lines := s.instance; lines != "" {
+		s.instance = ""
+		push()
+		s.awaitClients(theOwner)
+		s.instance = lines
+	}
+	push()
 }
 
 // conf returns the configuration, whose script checks a given port.
@@ -264,7 +277,7 @@ func (s *scene) judgeIncident() {
 	})
 	s.awaitClients(s.serves)
 	if s.severity != "HEALTHY" && !s.self {
-		a := s.awaitAlert(s.code)
+		a := s.awaitAlert(cmp.Or(s.incident.alert, s.code))
 		if s.opened = a.Key; a.Over || a.Severity != map[string]string{"DEGRADED": "warning", "CRITICAL": "critical"}[s.severity] {
 			s.Errorf("the problem is %s, but its alert is %+v", s.severity, a)
 		}
@@ -275,7 +288,7 @@ func (s *scene) judgeIncident() {
 	s.look(s.asked)
 	if told := s.explanation(); s.moves() && !s.truth.fits(told.Cause) {
 		s.isFalse("the truth is %v, but why says %+v: %s", s.truth, told.Cause, told.Because)
-	} else if !s.moves() && told.Transition != s.first.Transition && !told.noMove() {
+	} else if !s.moves() && told.Transition.Time.After(s.began) && !told.noMove() { // it may lack the owner's journal
 		s.isFalse("the VIP has stayed, but why says %+v", told)
 	}
 	if s.during != nil {
@@ -336,6 +349,16 @@ func (s *scene) alertedInTime() {
 	}
 }
 
+// alertNamesVictims checks that the one alert about several directors names them all.
+func (s *scene) alertNamesVictims() {
+	a := s.awaitAlert(s.incident.alert)
+	for _, d := range s.truth.directors {
+		if !strings.Contains(a.What, d) {
+			s.Errorf("the alert does not name %s: %+v", d, a)
+		}
+	}
+}
+
 // victimIsUnfit checks that the victim is not shown as next in line.
 func (s *scene) victimIsUnfit() {
 	for _, c := range s.look(s.asked).VIPs[0].Next {
@@ -385,6 +408,9 @@ func (s *scene) repairFault() {
 			}
 			return nil
 		})
+		if s.leftover != nil {
+			s.leftover(s)
+		}
 		s.awaitClients(s.after)
 	} else if s.repair == nil {
 		s.Fatalf("status suggests no remedy: %+v", s.problems())

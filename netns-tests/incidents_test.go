@@ -2,6 +2,8 @@ package netnstests
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -35,6 +37,8 @@ type incident struct {
 	stage   func(*scene)
 	// repair ends the fault, after any remedy. Without it, status must suggest a remedy.
 	repair func(*scene)
+	// leftover repairs what the fault has left behind, between the remedy and the return of the VIP.
+	leftover func(*scene)
 	// passes says that the fault ends before anybody runs a remedy.
 	passes bool
 	remedy int  // which of several alternatives to run
@@ -43,6 +47,7 @@ type incident struct {
 	reason   string   // the true cause
 	alike    []string // what the evidence cannot tell from it, even afterwards
 	code     string   // of the problem
+	alert    string   // the code of its alert, if that is another
 	severity string   // DEGRADED if empty
 	splits   bool     // two directors really answer for the VIP
 	serves   role     // who answers clients meanwhile
@@ -57,6 +62,18 @@ func cutPower(s *scene)     { s.powerOff(s.victim) }
 func restorePower(s *scene) { s.boot(s.victim); s.startDaemon(s.victim) }
 func openFirewall(s *scene) { s.nft(s.victim, "delete table inet incident\n") }
 func mendSwitch(s *scene)   { s.drops() }
+
+// restoreRoutes adds the default routes that went with an interface. Without them, the victim must not preempt.
+func restoreRoutes(s *scene) {
+	s.until("status has the missing route", func() error {
+		if h := s.look(s.asked); !slices.ContainsFunc(h.Problems, func(p reported) bool { return p.Code == "path.finding" }) {
+			return fmt.Errorf("status has %+v", h.Problems)
+		}
+		return nil
+	})
+	s.awaitClients(s.serves)
+	s.ip(s.victim, "route add default via "+addresses["gw"])
+}
 
 func stopDaemons(s *scene) {
 	for _, d := range s.truth.directors {
@@ -162,12 +179,12 @@ var incidents = []incident{
 	{name: "crash-loop-at-start", stage: crashWorker(0), repair: func(s *scene) { s.stopFault() },
 		reason: "crash-loop", code: "worker.crash-loop", serves: theBackup, after: anybody},
 	{name: "quorum-lost", victims: []role{theBackup, theThird}, stage: stopDaemons,
-		reason: "stopped", code: "member.unreachable", during: func(s *scene) { s.awaitAlert("cluster.no-quorum") }},
+		reason: "stopped", code: "member.unreachable", alert: "cluster.no-quorum", during: (*scene).alertNamesVictims},
 
 	{name: "cable-pulled", stage: plugCable(false), repair: plugCable(true),
 		reason: "link-down", code: "member.unreachable", serves: theBackup, back: "link-up"},
 	{name: "interface-down", self: true, stage: func(s *scene) { s.ip(s.victim, "link set eth0 down") },
-		reason: "link-down", code: "vrrp.fault", serves: theBackup, back: "link-up"},
+		leftover: restoreRoutes, reason: "link-down", code: "vrrp.fault", serves: theBackup, back: "link-up"},
 	{name: "partition", always: true, stage: partition, repair: mendSwitch,
 		reason: "partition", code: "member.unreachable", splits: true, serves: anybody},
 	{name: "partition-with-leases", cluster: "takeover quorum", stage: partition, repair: mendSwitch,
