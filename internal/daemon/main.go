@@ -122,8 +122,8 @@ func command(cluster Cluster, memory memcap.Cap) *cobra.Command {
 	s := settings{cluster: cluster, memory: memory}
 	cmd := &cobra.Command{
 		Use:   "clusterd",
-		Short: "run VRRP, health checks and IPVS on an LVS director",
-		Long: `clusterd runs VRRP, health checks and IPVS on an LVS director.
+		Short: "run VRRP, health checks and load balancing on this host",
+		Long: `clusterd runs VRRP, health checks and load balancing (IPVS) on this host.
 
 By default it runs as a cluster member and gets its configuration from
 "clusterctl push". With -f it runs standalone from a local keepalived.conf.`,
@@ -303,7 +303,7 @@ func (s *settings) logger() (*slog.Logger, error) {
 		h, err := openSyslog(facility, ident, level)
 		switch asKeepalived := dropin.Current().AsKeepalived(); {
 		case err == nil && asKeepalived && s.console:
-			return slog.New(slog.NewMultiHandler(h, slog.NewTextHandler(os.Stderr, opt))), nil
+			return slog.New(slog.NewMultiHandler(h, newTextLog(os.Stderr, opt))), nil
 		case err == nil:
 			return slog.New(h), nil
 		case !asKeepalived: // a container has no syslog
@@ -312,7 +312,7 @@ func (s *settings) logger() (*slog.Logger, error) {
 	}
 	switch s.logFormat {
 	case "text":
-		return slog.New(toStderr(func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, opt) })), nil
+		return slog.New(toStderr(func(w io.Writer) slog.Handler { return newTextLog(w, opt) })), nil
 	case "json":
 		return slog.New(toStderr(func(w io.Writer) slog.Handler { return slog.NewJSONHandler(w, opt) })), nil
 	}

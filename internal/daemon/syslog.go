@@ -30,7 +30,7 @@ func openSyslog(facility syslog.Priority, ident string, level slog.Level) (slog.
 		return nil, err
 	}
 	text := func(to io.Writer) slog.Handler {
-		return slog.NewTextHandler(to,
+		return newTextLog(to,
 			&slog.HandlerOptions{Level: level, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
 				if len(groups) == 0 && (a.Key == slog.TimeKey || a.Key == slog.LevelKey) {
 					return slog.Attr{}
