@@ -12,6 +12,7 @@ func (r *release) build(dir, goos, arch string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
+	progress("compiling for %s/%s", goos, arch)
 	// Without the state of the repository, which a copy of the sources does not have.
 	_, err := r.run([]string{"GOOS=" + goos, "GOARCH=" + arch}, "go", "build", "-buildvcs=false",
 		"-ldflags", "-s -w -buildid= -X quorate/internal/buildinfo.Version="+r.version, "-o", dir+"/",

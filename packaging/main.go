@@ -105,6 +105,7 @@ func (r *release) make(archs []string) (err error) {
 			if !r.wants(kind.name) {
 				continue
 			}
+			progress("packing the %s for %s", kind.name, arch)
 			if err := kind.make(arch, tree); err != nil {
 				return err
 			}
@@ -120,6 +121,9 @@ func (r *release) make(archs []string) (err error) {
 	}
 	return r.sums()
 }
+
+// progress names a step that can take minutes.
+func progress(format string, args ...any) { fmt.Fprintf(os.Stderr, "release: "+format+"\n", args...) }
 
 func (r *release) wants(kind string) bool {
 	return r.only == "" || slices.Contains(strings.Split(r.only, ","), kind)
