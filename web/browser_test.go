@@ -21,7 +21,7 @@ import (
 	"quorate/internal/testenv"
 )
 
-var pictures = flag.String("pictures", "", "directory for a picture of each state, such as ../docs/screens")
+var pictures = flag.String("pictures", "", "directory for a picture of each state")
 
 // browser starts a real one without a window.
 func browser(t *testing.T) context.Context {

@@ -33,7 +33,7 @@ func (p *Page) events(in Input, all names) {
 		if isDetail(e) || in.Match != "" && !strings.Contains(e.Instance+" "+e.Detail, in.Match) {
 			continue
 		}
-		x := Event{Time: e.Time, On: []Name{all.name(e.Node)}, Subject: e.Instance, Text: text(e),
+		x := Event{Time: e.Time, On: []Name{all.name(e.Node)}, Subject: subject(e), Text: text(e),
 			Warn: e.Warn,
 			kind: e.Event}
 		if k := slices.IndexFunc(p.Events, x.isSame); k >= 0 {
@@ -68,6 +68,16 @@ func isDetail(e node.Entry) bool {
 	return e.First && !e.Warn || e.From == "INIT" && e.To == "BACKUP"
 }
 
+// subject is the name before an event's text. It is empty if the text has that name.
+func subject(e node.Entry) string {
+	switch e.Event {
+	case node.EventScriptDown, node.EventScriptUp, node.EventProcessDown, node.EventProcessUp, node.EventBFDDown,
+		node.EventBFDUp, node.EventServiceDown, node.EventServiceUp, node.EventFileValue, node.EventWorkerDied:
+		return ""
+	}
+	return e.Instance
+}
+
 // text is what happened, in one line after the name of what it happened to.
 func text(e node.Entry) string {
 	because := func(s string) string {
@@ -88,7 +98,7 @@ func text(e node.Entry) string {
 	case e.To == "FAULT":
 		return because("entered FAULT")
 	case e.From == "FAULT":
-		return because("left FAULT")
+		return "left FAULT: " + why.Sentence(e)
 	}
 	switch e.Event {
 	case node.EventCheckDown:

@@ -232,7 +232,7 @@ func (p *Page) directors(in Input, all names) {
 		if n.Drained != nil {
 			d.Drained = n.Drained.String()
 		}
-		if in.Sync != nil {
+		if in.Sync != nil && in.Status.Counts.All > 0 { // only IPVS connections are synced
 			d.Connections = connections(*in.Sync, n.Name)
 		}
 		p.Directors = append(p.Directors, d)

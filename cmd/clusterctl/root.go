@@ -68,9 +68,10 @@ func delegate(cmd *cobra.Command, limit memcap.Cap) {
 func newRoot(c *cli.Session) *cobra.Command {
 	root := &cobra.Command{
 		Use:     "clusterctl",
-		Short:   "operate a cluster of LVS directors",
+		Short:   "operate the hosts that share one keepalived.conf",
 		Version: buildinfo.Version,
-		Long:    `clusterctl operates a cluster of LVS directors that share one keepalived.conf.`,
+		Long: `clusterctl operates the hosts that share one keepalived.conf, called directors:
+their VIPs, health checks and, if the file has virtual servers, load balancing.`,
 	}
 	root.SetUsageFunc(manpage.Usage)
 	c.Flags(root, map[string]string{"push": "jsonl", "rollback": "jsonl", "edit": "jsonl", "check": "sarif",
@@ -82,22 +83,22 @@ func newRoot(c *cli.Session) *cobra.Command {
 		id, title string
 		cmds      []*cobra.Command
 	}{
-		{"daily", "Everyday commands", []*cobra.Command{statuscmd.Status(c), statuscmd.Services(c), statuscmd.Why(c),
-			statuscmd.Events(c), statuscmd.Dashboard(c), diagcmd.Doctor(c), configcmd.Check(c), pushcmd.Push(c),
-			pushcmd.Rollback(c), overridecmd.Drain(c), overridecmd.Undrain(c), overridecmd.RS(c)}},
-		{"look", "Inspect", []*cobra.Command{statuscmd.Top(c), conncmd.Conn(c), conncmd.Show(c), conncmd.Sync(c),
-			statuscmd.Wait(c), statuscmd.Audit(c), statuscmd.Daemons(c),
-			pushcmd.History(c), configcmd.Get(c),
-			lab.Command("vrrp", "analyze VRRP traffic")}},
-		{"change", "Change", []*cobra.Command{pushcmd.Edit(c), reloadcmd.Reload(c), pushcmd.Confirm(c),
-			overridecmd.Failover(c), pushcmd.Local(c), pushcmd.VRID(c), varcmd.Var(c)}},
+		{"daily", "Everyday commands", []*cobra.Command{statuscmd.Status(c), statuscmd.Why(c), statuscmd.Events(c),
+			statuscmd.Dashboard(c), diagcmd.Doctor(c), configcmd.Check(c), pushcmd.Edit(c), pushcmd.Push(c),
+			pushcmd.Rollback(c), overridecmd.Failover(c), overridecmd.Drain(c), overridecmd.Undrain(c)}},
+		{"lvs", "Load balancing", []*cobra.Command{statuscmd.Services(c), overridecmd.RS(c), conncmd.Conn(c),
+			conncmd.Show(c), conncmd.Sync(c), servercmd.RealServer(c)}},
+		{"look", "Inspect", []*cobra.Command{statuscmd.Top(c), statuscmd.Wait(c), statuscmd.Audit(c),
+			statuscmd.Daemons(c), pushcmd.History(c), configcmd.Get(c), lab.Command("vrrp", "analyze VRRP traffic")}},
+		{"change", "Change", []*cobra.Command{reloadcmd.Reload(c), pushcmd.Confirm(c), pushcmd.Local(c),
+			pushcmd.VRID(c), varcmd.Var(c)}},
 		{"check", "Files and diagnostics", []*cobra.Command{diagcmd.Debug(c, newRoot), diagcmd.Notify(c),
 			diagcmd.Probe(c), diagcmd.Genhash(c), configcmd.Render(c), configcmd.Fmt(c), configcmd.Diff(c),
 			configcmd.Import(c), configcmd.LSP(c)}},
 		{"cluster", "Cluster", []*cobra.Command{membercmd.Init(c), membercmd.Join(c), membercmd.Token(c),
 			membercmd.Member(c), accesscmd.User(c), accesscmd.Prometheus(c), accesscmd.Policy(c),
 			membercmd.Snapshot(c), membercmd.Migrate(c), membercmd.Recover(c), takeovercmd.TakeOver(c),
-			membercmd.Leave(c), servercmd.RealServer(c)}},
+			membercmd.Leave(c)}},
 		{"lab", "Lab", []*cobra.Command{
 			lab.Command("demo", "demonstrate a failover in an isolated lab on this machine"),
 			lab.Command("sim", "simulate failovers, split brain and VRRP conflicts"),

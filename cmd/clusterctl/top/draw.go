@@ -364,6 +364,9 @@ func (m *model) seen() string {
 		}
 		return text
 	}
+	if m.page.Verdict == "" { // the first answer is on its way
+		return ""
+	}
 	if m.page.Standalone {
 		return "seen from " + m.page.From + " · live · standalone"
 	}

@@ -68,3 +68,10 @@ func TestScreen(t *testing.T) {
 		})
 	})
 }
+
+func TestFirstFrameClaimsNothing(t *testing.T) {
+	screen := strings.Join(newModel(t.Context(), nil, nil, api.Viewer, false).screen(), "\n")
+	if strings.Contains(screen, "QUORUM") || strings.Contains(screen, "live") {
+		t.Errorf("before the first answer:\n%s", screen)
+	}
+}

@@ -87,7 +87,8 @@ prints these fields:
 					console.Say(c.Err, "clusterctl: %s%s: %s\n", console.Clean(main), who, api.Findings(ds))
 				} else {
 					input.ShowDiagnostics(c.Out, ds, src)
-					if takeover.Show(c.Out, timings[first:], c.TTY); len(timings) > first {
+					if takeover.Informative(timings[first:], takeover.HasServices(trees)) {
+						takeover.Show(c.Out, timings[first:], c.TTY)
 						console.Say(c.Out, "\n")
 					}
 					console.Say(c.Out, "%s: valid%s (%s)\n", console.Clean(main), who,

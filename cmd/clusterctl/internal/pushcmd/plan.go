@@ -43,6 +43,8 @@ type plan struct {
 	Timings []takeover.Timing `json:"timings"`           // of every instance after the push
 	Played  json.RawMessage   `json:"played,omitempty"`  // what "sim compare -o json" prints
 	Unknown string            `json:"unknown,omitempty"` // why failures were not simulated
+
+	hasServices bool
 }
 
 // showPlan prints the effects of a push that the directors have validated. The exit code is 1 if the new
@@ -70,7 +72,7 @@ func showPlan(ctx context.Context, c *cli.Session, cl *api.Client, req api.PushR
 		pushed[n], _ = config.Parse(req.Main, config.Files(req.Files), opt)
 		p.compare(n, running[n], pushed[n])
 	}
-	p.Timings = takeover.FromConfigs(pushed, running)
+	p.Timings, p.hasServices = takeover.FromConfigs(pushed, running), takeover.HasServices(pushed)
 	st, err := health.Of(ctx, cl)
 	if err != nil {
 		return err
@@ -144,7 +146,8 @@ func (p *plan) show(c *cli.Session, nodes int) {
 	if len(p.Changes) == 0 {
 		console.Say(c.Out, "effect     none on any director\n")
 	}
-	if takeover.Show(c.Out, p.Timings, c.TTY); len(p.Timings) > 0 {
+	if takeover.Informative(p.Timings, p.hasServices) {
+		takeover.Show(c.Out, p.Timings, c.TTY)
 		console.Say(c.Out, "\n")
 	}
 }

@@ -131,8 +131,8 @@ func (v view) status(w io.Writer, s *health.Status) {
 			fmt.Sprintf("NO QUORUM: showing the local view of %s; changes need --local", s.From)))
 	}
 	v.vips(w, s)
-	if v.omits < omitNotes {
-		takeover.Show(w, takeover.FromStatus(s), v.relative)
+	if timings := takeover.FromStatus(s); v.omits < omitNotes && takeover.Informative(timings, s.Counts.All > 0) {
+		takeover.Show(w, timings, v.relative)
 	}
 	v.routes(w, s)
 	showNeighbors(w, s)

@@ -69,6 +69,22 @@ func FromStatus(s *health.Status) (list []Timing) {
 	return list
 }
 
+// Informative reports whether the table of timings is worth showing. Without virtual servers and dead_interval
+// lines, every instance has VRRP's timing, as under keepalived.
+func Informative(list []Timing, hasServices bool) bool {
+	return slices.ContainsFunc(list, func(t Timing) bool { return hasServices || !t.Auto || t.Was != nil })
+}
+
+// HasServices reports whether any of the configurations has a virtual server.
+func HasServices(configs map[string]*config.Config) bool {
+	for _, c := range configs {
+		if len(c.VirtualServers) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // maxRows limits the rows on a terminal. A file gets all rows.
 const maxRows = 10
 

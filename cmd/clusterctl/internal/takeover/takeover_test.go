@@ -47,3 +47,30 @@ func TestFromStatus(t *testing.T) {
 		t.Errorf("got %#v", got)
 	}
 }
+
+func TestInformative(t *testing.T) {
+	const (
+		vip     = "vrrp_instance V {\n interface eth0\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n"
+		service = "virtual_server 10.0.0.1 80 {\n}\n"
+		fast    = "cluster {\n dead_interval 0.5\n}\n"
+	)
+	render := func(text string) map[string]*config.Config {
+		configs, _ := config.Render("k", config.Files{"k": text}, []string{"d1", "d2"})
+		return configs
+	}
+	for _, c := range []struct {
+		name, before, after string
+		want                bool
+	}{
+		{"a plain VIP", vip, vip, false},
+		{"a virtual server", vip + service, vip + service, true},
+		{"dead_interval", vip + fast, vip + fast, true},
+		{"the last virtual server is removed", vip + service, vip, true},
+		{"no instance", service, service, false},
+	} {
+		after := render(c.after)
+		if got := Informative(FromConfigs(after, render(c.before)), HasServices(after)); got != c.want {
+			t.Errorf("%s: got %t", c.name, got)
+		}
+	}
+}
