@@ -50,7 +50,7 @@ demo: build
 	@scripts/peers user-mode-linux kmod mount iproute2 || true
 	bin/clusterctl demo
 
-# The tiers of docs/testing.md. The first needs only Go. The others need root, and install PEERS.
+# The tiers of docs/contributing/testing.md. The first needs only Go. The others need root, and install PEERS.
 test:
 	$(GO) vet ./...
 	scripts/test -timeout $(TIMEOUT) -tier base

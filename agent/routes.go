@@ -9,7 +9,7 @@ import (
 	"quorate/api"
 )
 
-// routes lists the requests of the API and the role that each needs. docs/security.md has the same
+// routes lists the requests of the API and the role that each needs. docs/reference/api.md has the same
 // table.
 func (s *Server) routes() []httpapi.Route {
 	return []httpapi.Route{

@@ -29,10 +29,10 @@ import (
 	"quorate/node/host/statedir"
 )
 
-// rights reads the table of docs/security.md: by request, what stands in the columns.
+// rights reads the table of docs/reference/api.md: by request, what stands in the columns.
 func rights(t *testing.T) map[string][]string {
 	t.Helper()
-	doc, err := os.ReadFile("../docs/security.md")
+	doc, err := os.ReadFile("../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func contextClient(t *testing.T, c *identity.Context) *api.Client {
 	return cl
 }
 
-// TestWhoMayDoWhat sends every request of the API as everybody whom docs/security.md names, and
+// TestWhoMayDoWhat sends every request of the API as everybody whom docs/reference/api.md names, and
 // gets what its table says.
 func TestWhoMayDoWhat(t *testing.T) {
 	testenv.Slow(t)
@@ -122,7 +122,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 	table := rights(t)
 	for _, q := range (&Server{}).routes() {
 		if _, ok := table[q.Pattern]; !ok && q.Pattern != "/" {
-			t.Errorf("docs/security.md does not say who may send %s", q.Pattern)
+			t.Errorf("docs/reference/api.md does not say who may send %s", q.Pattern)
 		}
 	}
 	var wg sync.WaitGroup
@@ -167,7 +167,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 					t.Errorf("%s as %s: %v", pattern, p.name, err)
 				}
 				if denied != refused {
-					t.Errorf("%s as %s: denied: %t, and docs/security.md says %q: %s", pattern, p.name,
+					t.Errorf("%s as %s: denied: %t, and docs/reference/api.md says %q: %s", pattern, p.name,
 						denied, says,
 						body)
 				}

@@ -6,7 +6,7 @@
 // on the machine does not count, and in frames read by gopacket at the same cost.
 //
 // A benchmark fails on a regression: each bound is a ratio to the peer of the same run, just above
-// the current one. Figures without a peer are only reported. docs/benchmarks.md has the figures, the
+// the current one. Figures without a peer are only reported. docs/contributing/benchmarks.md has the figures, the
 // goals and the profiles.
 //
 // Checks are measured on this kernel, whether it has IPVS or not, and IPVS in a guest of User Mode

@@ -11,9 +11,9 @@ import (
 	"quorate/config/internal/schema"
 )
 
-const keywordsMD = "../docs/keywords.md"
+const keywordsMD = "../docs/reference/keywords.md"
 
-// docs/keywords.md is made from the tables the reader works with, so it cannot say anything
+// docs/reference/keywords.md is made from the tables the reader works with, so it cannot say anything
 // else than the reader does. go test ./config -run TestKeywordsDocument -rewrite makes it anew.
 func TestKeywordsDocument(t *testing.T) {
 	want := keywordsDocument()
@@ -27,7 +27,7 @@ func TestKeywordsDocument(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Errorf("docs/keywords.md is not what the tables say: go test ./config -run TestKeywordsDocument -rewrite\n%s",
+		t.Errorf("docs/reference/keywords.md is not what the tables say: go test ./config -run TestKeywordsDocument -rewrite\n%s",
 			firstDifference(string(got), want))
 	}
 	// Every keyword path of the table has its line.
@@ -75,7 +75,7 @@ const keywordsIntro = `# keepalived.conf keywords
      go test ./config -run TestKeywordsDocument -rewrite -->
 
 quorate parses and validates every keyword of keepalived 2.2.7 to 2.4.3. This page lists each keyword and whether
-it is supported. [configuration.md](configuration.md) explains the keywords that only quorate has.
+it is supported. [configuration.md](../configuration.md) explains the keywords that only quorate has.
 
 | status | meaning |
 |---|---|
@@ -119,7 +119,7 @@ func keywordsDocument() string {
 			}
 			in227, tier := k.In227, fmt.Sprint(k.Tier)
 			if in227 == "" {
-				in227, tier = "[quorate only](configuration.md#"+strings.ToLower(ownSection(k))+")", ""
+				in227, tier = "[quorate only](../configuration.md#"+strings.ToLower(ownSection(k))+")", ""
 			}
 			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", name, cell(valueText(k)), cell(k.Default),
 				cell(k.Inherits), tier, in227, status)

@@ -10,14 +10,14 @@ import (
 )
 
 func TestListLimitsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/configuration.md")
+	page, err := os.ReadFile("../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	text := strings.ReplaceAll(string(page), ",000", "000")
 	for what, limit := range map[string]int{"one instance": maxPeers, "`virtual_ipaddress` block": maxVIPs} {
 		if row := fmt.Sprintf("%s | %v |", what, limit); !strings.Contains(text, row) {
-			t.Errorf("docs/configuration.md has no row that ends in %q", row)
+			t.Errorf("docs/reference/limits.md has no row that ends in %q", row)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,14 +14,19 @@ import (
 )
 
 // testQuickStart walks a new user's way with a clock: from the package to three directors with a
-// virtual address, on three fresh hosts with systemd, by the commands of docs/quickstart.md.
-// netns-tests compares what they print, and has IPVS; here the file is the one that needs none.
+// virtual address, on three fresh hosts with systemd, by the commands of docs/install.md and
+// docs/load-balancing.md. netns-tests compares what they print, and has IPVS; here the file needs none.
 func testQuickStart(t *testing.T, deb string) {
 	testenv.Need(t, "apt", "nginx", "curl")
-	page, err := os.ReadFile("../docs/quickstart.md")
+	page, err := os.ReadFile("../docs/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	next, err := os.ReadFile("../docs/load-balancing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page = append(page, manual.Labs(string(next))[1].Text...) // direct routing
 	h := freshHosts(t, "d1=192.168.2.210", "d2=192.168.2.211", "d3=192.168.2.212", "client=192.168.2.10")
 	if err := os.Link(deb, filepath.Join(h.dir, "home", filepath.Base(deb))); err != nil {
 		t.Fatal(err)
@@ -46,7 +52,7 @@ func testQuickStart(t *testing.T, deb string) {
 	}
 	h.must("d1", inProse("cp -r /usr/share/doc/quorate/examples ."))
 	for _, s := range manual.Steps(string(page)) {
-		if s.Host == "" {
+		if !slices.Contains(directors, s.Host) || s.Hidden || s.Command == "clusterctl services" {
 			continue
 		}
 		h.must(s.Host, strings.Replace(s.Command, "examples/lvs-dr.conf", inProse("examples/vip-only.conf"), 1))

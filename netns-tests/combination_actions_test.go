@@ -57,10 +57,10 @@ var siteActions = []siteAction{
 
 // The times of the manual, for adverts every second.
 const (
-	vrrpDown    = 3600 * time.Millisecond // takeover-timing.md
-	fastDown    = 300 * time.Millisecond  // takeover-timing.md
-	leaseDown   = 6100 * time.Millisecond // split-brain.md
-	leasedMove  = 100 * time.Millisecond  // split-brain.md
+	vrrpDown    = 3600 * time.Millisecond // failover.md
+	fastDown    = 300 * time.Millisecond  // failover.md
+	leaseDown   = 6100 * time.Millisecond // failover.md
+	leasedMove  = 100 * time.Millisecond  // failover.md
 	handOver    = 600 * time.Millisecond  // operate.md: a clean stop or FAULT costs the skew time
 	sessionHold = 5 * time.Second         // configuration.md, track_service
 	// restartWatch covers a takeover that a restart causes.

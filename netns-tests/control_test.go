@@ -16,7 +16,7 @@ type control struct {
 	name, fails, why string
 }
 
-// controls are documented in docs/keepalived.md.
+// controls are documented in docs/reference/faults.md.
 var controls = []control{
 	{"stranger-other-vips", `vrrp\.backup events since the last fault is [1-9]`,
 		"a rejected advert restarts the owner's advert timer, so its backup repeatedly takes over and yields"},
@@ -58,15 +58,15 @@ func TestKeepalivedAsControl(t *testing.T) {
 	playReal(t, parts...)
 }
 
-// docs/keepalived.md tells all of them, and nothing that is not played.
+// docs/reference/faults.md tells all of them, and nothing that is not played.
 func TestControlsDocumented(t *testing.T) {
-	b, err := os.ReadFile("../docs/keepalived.md")
+	b, err := os.ReadFile("../docs/reference/faults.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range controls {
 		if line := "| `" + c.name + "` | " + c.why + " |"; !strings.Contains(string(b), line) {
-			t.Errorf("docs/keepalived.md lacks the line\n%s", line)
+			t.Errorf("docs/reference/faults.md lacks the line\n%s", line)
 		}
 	}
 }

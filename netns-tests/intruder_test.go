@@ -185,14 +185,14 @@ func firstSuccess(tries ...error) error {
 	return errors.Join(tries...)
 }
 
-// What docs/security.md says of who breaks into the cluster worker is so.
+// What docs/reference/api.md says of who breaks into the cluster worker is so.
 func TestIntruder(t *testing.T) {
 	t.Parallel()
 	testenv.NeedRoot(t)
 	if notify.InUserNamespace() {
 		t.Skip("only root can give a process another user")
 	}
-	doc, err := os.ReadFile("../docs/security.md")
+	doc, err := os.ReadFile("../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +202,7 @@ func TestIntruder(t *testing.T) {
 		want[m[1]] = m[2] == "yes"
 	}
 	if len(want) < 10 {
-		t.Fatalf("docs/security.md has %d lines about it", len(want))
+		t.Fatalf("docs/reference/api.md has %d lines about it", len(want))
 	}
 
 	w := newWorld(t, "d1")
@@ -271,12 +271,12 @@ chmod 755 %[4]s; install -m 4755 /usr/bin/id %[4]s; printf %[4]s/id >%[5]s/suid;
 		why, tried := got[what]
 		t.Logf("%-70s %t %s", what, why == "", strings.ReplaceAll(why, "\n", "; "))
 		if !tried || (why == "") != yes {
-			t.Errorf("an intruder can %s: tried %t, %q; docs/security.md says %t", what, tried, why, yes)
+			t.Errorf("an intruder can %s: tried %t, %q; docs/reference/api.md says %t", what, tried, why, yes)
 		}
 		delete(got, what)
 	}
 	for what, why := range got {
-		t.Errorf("docs/security.md does not say whether an intruder can %s (%q)", what, why)
+		t.Errorf("docs/reference/api.md does not say whether an intruder can %s (%q)", what, why)
 	}
 	var st syscall.Stat_t
 	if err := syscall.Stat(secret, &st); err != nil || st.Uid != 0 {

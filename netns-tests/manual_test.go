@@ -60,7 +60,7 @@ func TestManualWithIPVS(t *testing.T) {
 	}
 }
 
-// page is a page of the manual with commands.
+// page is one lab of a page of the manual.
 type page struct {
 	name, path, text string
 	steps            []manual.Step
@@ -78,7 +78,10 @@ func (p page) play(t *testing.T) {
 	}
 	if !*rewritePages && os.Getenv(rewriteEnv) != "true" {
 		t.Errorf("%s: the outputs have changed: go test ./netns-tests -run TestManual -rewrite-pages", p.path)
-	} else if err := os.WriteFile(p.path, []byte(new), 0o644); err != nil {
+		return
+	}
+	whole := strings.Replace(string(readFile(t, p.path)), p.text, new, 1)
+	if err := os.WriteFile(p.path, []byte(whole), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -93,12 +96,15 @@ func manualPages(t *testing.T, ipvs bool) (out []page) {
 		}
 		for _, path := range files {
 			text := string(readFile(t, path))
-			p := page{strings.ReplaceAll(strings.TrimPrefix(path, "../"), "/", "-"), path, text,
-				toPlay(text, skip)}
-			if len(p.steps) > 0 && slices.Contains(needed(text), "IPVS") == ipvs &&
-				strings.Contains(p.name, *somePages) &&
-				!translated(t, path, p.steps, skip) { // else played as the English page
-				out = append(out, p)
+			if translated(t, path, toPlay(text, skip), skip) { // it is played as the English page
+				continue
+			}
+			for _, lab := range manual.Labs(text) {
+				name := strings.ReplaceAll(filepath.Join(strings.TrimPrefix(path, "../"), lab.Name), "/", "-")
+				p := page{name, path, lab.Text, toPlay(lab.Text, skip)}
+				if len(p.steps) > 0 && slices.Contains(needed(lab.Text), "IPVS") == ipvs && strings.Contains(name, *somePages) {
+					out = append(out, p)
+				}
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// docs/events.md has every kind of event with its comment, and the machines report no other.
+// docs/reference/events.md has every kind of event with its comment, and the machines report no other.
 func TestEventKinds(t *testing.T) {
 	f, err := parser.ParseFile(token.NewFileSet(), "internal/event/kinds.go", nil, parser.ParseComments)
 	if err != nil {
@@ -28,9 +28,9 @@ func TestEventKinds(t *testing.T) {
 		}
 		return true
 	})
-	doc, err := os.ReadFile("../docs/events.md")
+	doc, err := os.ReadFile("../docs/reference/events.md")
 	if err != nil || !strings.Contains(string(doc), table) {
-		t.Errorf("docs/events.md lacks this table, %v:\n%s", err, table)
+		t.Errorf("docs/reference/events.md lacks this table, %v:\n%s", err, table)
 	}
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) < 50 {

@@ -10,7 +10,7 @@
 //	+7.023    d2  ip addr add 10.0.0.100/32 dev eth0
 //	+7.023    d2  VI_1 BACKUP→MASTER reason=master-down: no advert from 10.0.0.1 for 3.609s
 //
-// docs/simulator.md describes the scenarios, invariants and limits. Then read:
+// docs/reference/scenarios.md describes the scenarios, invariants and limits. Then read:
 //
 //  1. [Session], which runs a scenario in the language of package scenario.
 //  2. [World], which holds the scheduler (internal/sched) and the hosts. All randomness comes from

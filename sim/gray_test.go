@@ -14,7 +14,7 @@ import (
 	"quorate/node"
 )
 
-// grayLimits are the times of docs/monitoring.md within which a fault of the owner alone is healed.
+// grayLimits are the times of docs/failover.md within which a fault of the owner alone is healed.
 var grayLimits = map[string]time.Duration{fitness.NoRoute: 10 * time.Second, fitness.Gateway: 10 * time.Second,
 	fitness.MTU: 30 * time.Second, fitness.Loss: 30 * time.Second, grayFirewall: time.Minute, grayACL: time.Minute,
 	grayNoServer: time.Minute}

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-var rewriteDocs = flag.Bool("rewrite-docs", false, "write docs/split-brain.md anew")
+var rewriteDocs = flag.Bool("rewrite-docs", false, "rewrite the table in docs/reference/faults.md")
 
 // brainCases are what parts an owner from the others.
 var brainCases = []struct{ what, fault string }{
@@ -29,7 +29,7 @@ var brainCases = []struct{ what, fault string }{
 	{"a foreign router advertises the VIP with priority 254", "advert c1 vrid=51 prio=254 vips=(10.0.0.100) count=15"},
 }
 
-// TestSplitBrainDocument proves that the table in docs/split-brain.md is what the directors do.
+// TestSplitBrainDocument proves that the table in docs/reference/faults.md is what the directors do.
 func TestSplitBrainDocument(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("| fault | `takeover witness` | `takeover quorum` | `takeover vrrp` | keepalived |\n|---|---|---|---|---|\n")
@@ -42,7 +42,7 @@ func TestSplitBrainDocument(t *testing.T) {
 		b.WriteString(" | " + splitBrain(t, c.fault, &Session{Programs: map[string]string{"d1": "keepalived",
 			"d2": "keepalived", "d3": "keepalived"}}, "conf d1 d2 d3", "") + " |\n")
 	}
-	const path, begin, end = "../docs/split-brain.md", "<!-- table -->\n", "<!-- end of the table -->"
+	const path, begin, end = "../docs/reference/faults.md", "<!-- table -->\n", "<!-- end of the table -->"
 	doc, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

@@ -28,7 +28,7 @@ type Alert struct {
 	Server   string `json:"server,omitempty"` // a real server of the service Subject
 	On       string `json:"on,omitempty"`     // the director that says so of itself
 	Severity string `json:"severity"`         // info, warning or critical
-	// Code names the type of a problem for routing: see docs/problems.md.
+	// Code names the type of a problem for routing: see docs/reference/problems.md.
 	Code string `json:"code,omitempty"`
 	// Problem is the key of the problem. It differs from Key only if an earlier release opened the alert.
 	Problem string `json:"problem,omitempty"`

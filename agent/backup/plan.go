@@ -31,7 +31,7 @@ type Plan struct {
 
 // Item is one kind of content, or one drain or failover.
 type Item struct {
-	Kind string `json:"kind"` // for scripts; docs/backup.md lists the kinds
+	Kind string `json:"kind"` // for scripts; docs/reference/api.md lists the kinds
 	What string `json:"what"`
 	// Count is the number of records in the backup. It is 0 for data that no backup contains.
 	Count int `json:"count"`

@@ -76,7 +76,7 @@ func TestEveryKeyHasACategory(t *testing.T) {
 				if !slices.ContainsFunc(categories, func(c category) bool { return c.covers(key) }) &&
 					!slices.ContainsFunc(notKeys, func(p string) bool { return strings.HasPrefix(key, p) }) {
 					t.Errorf("%s: what does a restore do with the store key %q? Add it to categories in "+
-						"plan.go and to docs/backup.md. If it is no store key, add it to notKeys", path, key)
+						"plan.go and to docs/reference/api.md. If it is no store key, add it to notKeys", path, key)
 				}
 			}
 			return nil
@@ -85,7 +85,7 @@ func TestEveryKeyHasACategory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	manual, err := os.ReadFile("../../docs/backup.md")
+	manual, err := os.ReadFile("../../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestEveryKeyHasACategory(t *testing.T) {
 	}
 	for _, kind := range kinds {
 		if !strings.Contains(string(manual), "`"+kind+"`") {
-			t.Errorf("docs/backup.md does not list the kind %s", kind)
+			t.Errorf("docs/reference/api.md does not list the kind %s", kind)
 		}
 	}
 }

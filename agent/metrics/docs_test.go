@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestDocument: docs/monitoring.md has every metric, as the code has it.
+// TestDocument: docs/reference/metrics.md has every metric, as the code has it.
 func TestDocument(t *testing.T) {
-	const path = "../../docs/monitoring.md"
+	const path = "../../docs/reference/metrics.md"
 	const begin, end = "-rewrite -->\n", "<!-- end -->"
 	b, err := os.ReadFile(path)
 	if err != nil {

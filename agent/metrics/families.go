@@ -26,17 +26,17 @@ const (
 	ofServer   = "service server"
 )
 
-// own are the metrics of /metrics, in the order of docs/monitoring.md.
+// own are the metrics of /metrics, in the order of docs/reference/metrics.md.
 var own = []family{
 	{"quorate_build_info", gauge, "version", "always 1; the labels identify the build"},
 	{"quorate_node_info", gauge, "director cluster address", "always 1; the labels identify this director"},
 	{"quorate_start_time_seconds", gauge, "", "start time of the cluster worker, in seconds since the epoch"},
 	{"quorate_condition", gauge, "kind severity",
-		"current problems by kind and severity (critical, warning or remark); docs/events.md lists the kinds"},
+		"current problems by kind and severity (critical, warning or remark); docs/reference/events.md lists the kinds"},
 	{"quorate_problems", gauge, "code severity impact",
-		"problems of the whole cluster as this director's status shows them; docs/problems.md lists the codes"},
+		"problems of the whole cluster as this director's status shows them; docs/reference/problems.md lists the codes"},
 	{"quorate_events_total", counter, "event",
-		"events on this director by kind; docs/events.md lists the kinds"},
+		"events on this director by kind; docs/reference/events.md lists the kinds"},
 	{"quorate_left_out", gauge, "what",
 		"number of objects omitted from these metrics because of a cardinality limit"},
 

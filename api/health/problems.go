@@ -12,7 +12,7 @@ import (
 	"quorate/node"
 )
 
-// The vocabulary of problems. docs/problems.md lists the values.
+// The vocabulary of problems. docs/reference/problems.md lists the values.
 type (
 	Code   = problem.Code
 	Key    = problem.Key

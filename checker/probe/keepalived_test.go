@@ -44,7 +44,7 @@ func (v verdicts) keepalived() bool { return v != bothDown && v != onlyOursUp }
 func keeps(r checker.Result) bool { return r.OK || r.Silent }
 
 // exceptions are all servers that keepalived finds healthy and quorate does not. The text must be part of the check's
-// reason, and of the table in docs/realservers.md.
+// reason, and of the table in docs/reference/faults.md.
 var exceptions = map[string]string{
 	"http/digest of a page over 16 MiB":         "exceeds 16 MiB; set \"path\" to a smaller page",
 	"http/regex after the first MiB":            "the first 1 MiB of the page does not match",
@@ -301,13 +301,13 @@ func TestLikeKeepalived(t *testing.T) {
 }
 
 func TestExceptionsAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/realservers.md")
+	doc, err := os.ReadFile("../../docs/reference/faults.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, reason := range exceptions {
 		if !bytes.Contains(doc, []byte(reason)) {
-			t.Errorf("%s: docs/realservers.md does not quote %q", name, reason)
+			t.Errorf("%s: docs/reference/faults.md does not quote %q", name, reason)
 		}
 	}
 }

@@ -40,4 +40,7 @@
 // from which later members can start.
 //
 // To read first: log.go, then replica.go (apply), then seal.go.
+//
+// An idle director keeps one connection with three streams, and sends one request a minute. One director per
+// cluster also renews a lease.
 package etcdstore

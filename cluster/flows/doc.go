@@ -82,4 +82,7 @@
 // template that changed in the last two seconds, or while the backup's cluster worker was down. With
 // active-active VIPs, a stray ACK or a reused port can keep a closed connection in the tables until it
 // times out.
+//
+// The table keeps a closed connection for at least 135 s, so it fills up above about 15,000 new connections per
+// second. A director drops updates when 200,000 are waiting.
 package flows

@@ -6,7 +6,7 @@
 //	clusterctl push keepalived.conf -m "add web4"
 //	clusterctl status
 //
-// docs/cli.md lists all commands and exit codes.
+// docs/reference/cli.md lists all commands and exit codes.
 //
 // This package only assembles the command tree (root.go). Each group of commands is a package
 // internal/*cmd, whose exported functions return the top-level commands of the same name. No group

@@ -18,14 +18,14 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// docs/cli.md matches the help. The test of the same name in clusterlab covers that program's part.
+// docs/reference/cli.md matches the help. The test of the same name in clusterlab covers that program's part.
 func TestCLIDocument(t *testing.T) {
 	t.Setenv("QUORATE_SOCKET", "") // these would show as defaults
 	t.Setenv("QUORATE_CONTEXT", "")
 	rewrite := flag.Lookup("rewrite").Value.String() == "true" // defined by datadriven
 	for part, page := range helpcmd.Pages(newRoot(new(cli.Session))) {
 		want := manpage.Markdown(page.Command, page.Sections...)
-		if err := manual.Generated("../../docs/cli.md", part, want, rewrite); err != nil {
+		if err := manual.Generated("../../docs/reference/cli.md", part, want, rewrite); err != nil {
 			t.Error(err)
 		}
 	}

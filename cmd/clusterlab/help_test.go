@@ -8,7 +8,7 @@ import (
 	"quorate/internal/manual"
 )
 
-var rewrite = flag.Bool("rewrite", false, "regenerate docs/cli.md")
+var rewrite = flag.Bool("rewrite", false, "regenerate docs/reference/cli.md")
 
 // The help of every command fits a terminal and has readable defaults.
 func TestHelp(t *testing.T) {
@@ -17,7 +17,7 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// This program's part of docs/cli.md matches the help.
+// This program's part of docs/reference/cli.md matches the help.
 func TestCLIDocument(t *testing.T) {
 	want := ""
 	for _, cmd := range (&cli{}).root().Commands() {
@@ -25,7 +25,7 @@ func TestCLIDocument(t *testing.T) {
 			want += manpage.Markdown(cmd)
 		}
 	}
-	if err := manual.Generated("../../docs/cli.md", "clusterlab", want, *rewrite); err != nil {
+	if err := manual.Generated("../../docs/reference/cli.md", "clusterlab", want, *rewrite); err != nil {
 		t.Error(err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"quorate/sim/scenario"
 )
 
-// remedy is an edit that docs/compatibility.md recommends for a released scenario.
+// remedy is an edit that docs/reference/scenarios.md recommends for a released scenario.
 type remedy struct {
 	documented string   // as the manual writes it
 	edits      []string // pairs of a regular expression for a line, and its replacement
@@ -96,7 +96,7 @@ func TestScenariosOfReleases(t *testing.T) {
 // checkRemedy checks that the manual has a table row for a failing file, and that its remedy works.
 func checkRemedy(t *testing.T, f scenarioFile) {
 	t.Helper()
-	page, err := os.ReadFile(repository + "/docs/compatibility.md")
+	page, err := os.ReadFile(repository + "/docs/reference/scenarios.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func checkRemedy(t *testing.T, f scenarioFile) {
 		fix.documented = "No setting"
 	}
 	if !regexp.MustCompile("`" + f.name + "`.*" + regexp.QuoteMeta(fix.documented)).Match(page) {
-		t.Errorf("docs/compatibility.md has no row for %s that says %s", f.path, fix.documented)
+		t.Errorf("docs/reference/scenarios.md has no row for %s that says %s", f.path, fix.documented)
 	}
 	if !ok {
 		return

@@ -67,7 +67,7 @@ func (c *cli) simCmd() *cobra.Command {
 lists what happens to a cluster and the expected results.
 
 FILE is a path, or the name of a built-in scenario (see "clusterctl sim list").
-docs/simulator.md describes the scenario language.`,
+docs/reference/scenarios.md describes the scenario language.`,
 	}
 	cmd.AddCommand(c.simRunCmd(), c.simCompareCmd(), c.simVerifyCmd(), c.simListCmd(), c.simExplainCmd(),
 		c.simShrinkCmd(),

@@ -21,7 +21,7 @@ var of = regexp.MustCompile(`<!-- of ([a-z-]+\.md)#(\S+) ([0-9a-f]{8}) -->`)
 // Chinese one says about it, and then runs this test with -looked-at.
 func TestChinesePages(t *testing.T) {
 	english := map[string]map[string]string{}
-	for _, name := range []string{"quickstart.md", "operate.md", "incidents.md"} {
+	for _, name := range []string{"install.md", "operate.md", "incidents.md"} {
 		text, err := os.ReadFile(filepath.Join("../../docs", name))
 		if err != nil {
 			t.Fatal(err)

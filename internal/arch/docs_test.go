@@ -83,7 +83,7 @@ func TestProseIsWrapped(t *testing.T) {
 // pages are the files with documentation, but for what a test writes.
 func pages(t *testing.T) (out []string) {
 	t.Helper()
-	for _, pattern := range []string{"README.md", "*/README.md", "docs/*.md", "docs/*/*.md"} {
+	for _, pattern := range []string{"*.md", "*/README.md", "docs/*.md", "docs/*/*.md"} {
 		list, err := filepath.Glob(filepath.Join("../..", pattern))
 		if err != nil {
 			t.Fatal(err)

@@ -37,7 +37,7 @@ var resolvedByParser = map[string]string{
 	"Global.MinGARP":        "Instance.GARPMasterRepeat",
 }
 
-// unsupported are fields without an effect. The value is the keyword, which docs/keywords.md must not list as
+// unsupported are fields without an effect. The value is the keyword, which docs/reference/keywords.md must not list as
 // supported. Package config tests that such a keyword causes a warning.
 var unsupported = map[string]string{
 	"BFD.ForChecker":              "checker",
@@ -53,7 +53,7 @@ var unsupported = map[string]string{
 
 // A keyword that is parsed into a field which nothing reads is silently ignored.
 func TestSupportedKeywordsAreUsed(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join(root(t), "docs/keywords.md"))
+	doc, err := os.ReadFile(filepath.Join(root(t), "docs/reference/keywords.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestSupportedKeywordsAreUsed(t *testing.T) {
 		case keyword != "":
 			rows := regexp.MustCompile("(?m)^\\| `"+keyword+"` .*$").FindAllString(string(doc), -1)
 			if rows == nil || slices.ContainsFunc(rows, func(row string) bool { return !strings.Contains(row, "ignored") }) {
-				t.Errorf("nothing reads config.%s, but docs/keywords.md does not list %s as ignored: %q", field, keyword, rows)
+				t.Errorf("nothing reads config.%s, but docs/reference/keywords.md does not list %s as ignored: %q", field, keyword, rows)
 			}
 		case carrier == "" || slices.Contains(unused, carrier):
 			t.Errorf("nothing acts on config.%s: implement its keyword, or mark it as unsupported in config/internal/schema/values.tsv", field)

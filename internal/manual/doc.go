@@ -9,6 +9,9 @@
 //	$ clusterctl sim list           a command for anybody, anywhere
 //	<!-- d2# systemctl stop … -->   outside of a block: run too, and not shown to readers
 //
+// A line <!-- lab NAME --> starts a part of the page that runs on fresh hosts, and <!-- needs IPVS nginx -->
+// names what a part needs.
+//
 // netns-tests runs them all (TestManual), in order, and compares. Whether commands and flags exist
 // is also checked where they are only named, in prose and in the messages of the programs
 // (TestCommandsExist).

@@ -12,10 +12,10 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "regenerate the list of codes in docs/problems.md")
+var rewrite = flag.Bool("rewrite", false, "regenerate the list of codes in docs/reference/problems.md")
 
 const (
-	manualPage = "../../docs/problems.md"
+	manualPage = "../../docs/reference/problems.md"
 	beginCodes = "<!-- written by go test ./internal/problem -rewrite -->\n"
 	endCodes   = "<!-- end -->\n"
 )

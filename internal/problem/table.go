@@ -75,7 +75,7 @@ func (s Spec) Notifies() bool { return s.flags&(notifies|asService) != 0 }
 // AsService reports whether the alerts about a service and its real servers replace the problem's own.
 func (s Spec) AsService() bool { return s.flags&asService != 0 }
 
-// RollsBack reports whether the problem ends a push that brought it. docs/push.md has the exemptions.
+// RollsBack reports whether the problem ends a push that brought it. docs/operate.md has the exemptions.
 func (s Spec) RollsBack() bool { return s.flags&rollsBack != 0 }
 
 // Lookup returns the row of a code. An unknown code, from a later release, gets the cautious treatment.

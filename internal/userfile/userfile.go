@@ -17,7 +17,7 @@ type Kind struct {
 	Piped bool
 }
 
-// The kinds of files. docs/configuration.md lists their limits.
+// The kinds of files. docs/reference/limits.md lists their limits.
 var (
 	// Credential is a passphrase, token, key, certificate or context that a command reads.
 	Credential = Kind{Max: 1 << 20, Piped: true}

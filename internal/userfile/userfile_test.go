@@ -48,7 +48,7 @@ func TestNamedPipes(t *testing.T) {
 }
 
 func TestLimitsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/configuration.md")
+	page, err := os.ReadFile("../../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 		"A scenario": mib(Scenario), "after decompression": fmt.Sprint(Backup.Max>>30, " GiB"),
 		"key of a backup": mib(BackupRecord), "backup or context": MaxWorkFactor} {
 		if row := fmt.Sprintf("%s | %v |", what, limit); !strings.Contains(string(page), row) {
-			t.Errorf("docs/configuration.md has no row that ends in %q", row)
+			t.Errorf("docs/reference/limits.md has no row that ends in %q", row)
 		}
 	}
 }

@@ -65,9 +65,9 @@ func TestGolden(t *testing.T) {
 	})
 }
 
-// TestDocument: docs/doctor.md has every check, from the list by which hosts are judged.
+// TestDocument: docs/reference/doctor.md has every check, from the list by which hosts are judged.
 func TestDocument(t *testing.T) {
-	const file, from, to = "../../docs/doctor.md", "<!-- checks -->\n", "<!-- end -->\n"
+	const file, from, to = "../../docs/reference/doctor.md", "<!-- checks -->\n", "<!-- end -->\n"
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

@@ -177,7 +177,7 @@ func (o *operator) add(f File, node string) error {
 // omitBGP says that the cases have no router. It returns an error if that leaves nothing to simulate.
 func (o *operator) omitBGP(path string, c *config.Config) error {
 	const remedy = `To simulate BGP, copy the built-in scenario "active-active" or "bgp-owner" and put ` +
-		`your configuration into the copy (see docs/simulator.md)`
+		`your configuration into the copy (see docs/reference/scenarios.md)`
 	const note = "BGP sessions, routes and active_active VIPs are not covered by these cases. " + remedy + "."
 	if len(c.Instances) == 0 {
 		return fmt.Errorf("%s: all VIPs are active_active, and the failure simulations cover "+

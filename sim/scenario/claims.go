@@ -303,7 +303,7 @@ func claimVerbs() []verb {
 			},
 			func(NeverWorse) string { return "The run so far must be no worse than with plain VRRP." }),
 		viaClaim(),
-		ask("check", "checks the invariants listed in docs/simulator.md. Add 'live' to skip the split "+
+		ask("check", "checks the invariants listed in docs/reference/scenarios.md. Add 'live' to skip the split "+
 			"brain check (S1), or 'safe' to skip the recovery check (L1). With 'violated', the step "+
 			"passes only if an invariant is violated",
 			func(c *Check) []arg {

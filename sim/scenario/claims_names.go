@@ -15,7 +15,7 @@ import (
 func eventName(to *string) value {
 	return parsed("vrrp.master", to, func(s string) (string, error) {
 		if !slices.Contains(director.EventKinds(), director.EventKind(s)) {
-			return "", fmt.Errorf("%q: no such event; docs/events.md lists them", s)
+			return "", fmt.Errorf("%q: no such event; docs/reference/events.md lists them", s)
 		}
 		return s, nil
 	})

@@ -113,7 +113,7 @@ func TestEveryVerbIsUsed(t *testing.T) {
 // The manual names every verb, and each directive in it is one that can be played. Several verbs
 // between two backquotes are a list.
 func TestManual(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/simulator.md")
+	manual, err := os.ReadFile("../../docs/reference/scenarios.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func TestManual(t *testing.T) {
 	}
 	for _, v := range lang.table {
 		if name := v.about().name; !named[name] {
-			t.Errorf("docs/simulator.md does not name %s", name)
+			t.Errorf("docs/reference/scenarios.md does not name %s", name)
 		}
 	}
 }

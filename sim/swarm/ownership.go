@@ -9,7 +9,7 @@ import (
 	"quorate/sim/wire"
 )
 
-// Ownership generates a scenario that tests one promise of docs/split-brain.md. The other generators
+// Ownership generates a scenario that tests one promise of docs/failover.md. The other generators
 // overlap faults, so they can expect little more than one owner in the end. This one applies a single
 // fault to a healthy random cluster, and can therefore expect a certain owner within a certain time.
 func Ownership(seed uint64) string {

@@ -11,10 +11,10 @@ import (
 	"quorate/vrrp"
 )
 
-// TestDocs: docs/captures.md has every key of the JSON, every reason, and every cause and end that
+// TestDocs: docs/reference/captures.md has every key of the JSON, every reason, and every cause and end that
 // the golden files show.
 func TestDocs(t *testing.T) {
-	b, err := os.ReadFile("../../docs/captures.md")
+	b, err := os.ReadFile("../../docs/reference/captures.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestDocs(t *testing.T) {
 	}
 	for w := range want {
 		if !regexp.MustCompile("[`\"]" + regexp.QuoteMeta(w) + "[`\"]").Match(b) {
-			t.Errorf("docs/captures.md lacks %s", w)
+			t.Errorf("docs/reference/captures.md lacks %s", w)
 		}
 	}
 }

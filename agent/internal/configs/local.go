@@ -60,7 +60,7 @@ func (s *Service) checkLocal(req api.CheckRequest) config.Diagnostics {
 		Nodes: []string{name}, Message: name + " runs a local configuration that differs from this file",
 		Hint: "on " + name + ", review the local configuration with clusterctl local show. Then either " +
 			"push it with clusterctl local adopt, or drop it with clusterctl local discard. If several " +
-			"directors have local configurations, see docs/pairs.md"}}
+			"directors have local configurations, see docs/directors.md"}}
 }
 
 // keepsOwnPart reports whether a push means the same for this director as the active generation.

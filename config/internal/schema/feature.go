@@ -6,7 +6,7 @@ import "slices"
 type Feature struct {
 	Name  string
 	Done  bool   // implemented
-	Why   string // completes "X has no effect: ..."; also shown in docs/keywords.md and editors
+	Why   string // completes "X has no effect: ..."; also shown in docs/reference/keywords.md and editors
 	Never bool   // unsupported by design
 }
 
@@ -15,7 +15,7 @@ type Feature struct {
 // "no-effect-yet" otherwise.
 //
 // After implementing a feature, delete it here and write "yes" in values.tsv. Then regenerate
-// docs/keywords.md and the golden files:
+// docs/reference/keywords.md and the golden files:
 //
 //	go test ./config -rewrite
 var Features = []*Feature{
@@ -51,8 +51,8 @@ var Features = []*Feature{
 	{Name: "auto-priority", Never: true,
 		Why: "clusterd does not raise its scheduling priority automatically; to set one, use vrrp_rt_priority"},
 	{Name: "process-names", Never: true,
-		Why: "the processes are always named 'clusterd', 'clusterd: vrrp', 'clusterd: checker' and " +
-			"'clusterd: cluster'"},
+		Why: "the processes are named 'clusterd', 'clusterd: vrrp' and so on, or 'keepalived' if the daemon was " +
+			"started under that name"},
 	{Name: "run-dir", Never: true,
 		Why: "it changes the PID files only under the name keepalived; to run a second clusterd on one host, give it " +
 			"a separate directory with --run-dir"},

@@ -11,7 +11,7 @@ import (
 
 // The limits of the API and the store are checked in package api.
 func TestLimitsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/configuration.md")
+	page, err := os.ReadFile("../../../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 		"braces, counted together": maxPieces, "one top-level block": maxBlock,
 	} {
 		if row := fmt.Sprintf("%s | %v |", what, limit); !strings.Contains(text, row) {
-			t.Errorf("docs/configuration.md has no row that ends in %q", row)
+			t.Errorf("docs/reference/limits.md has no row that ends in %q", row)
 		}
 	}
 	if !strings.HasSuffix(source.ErrTooLarge.Error(), size) {

@@ -90,7 +90,7 @@ func (r *reader) result() Result {
 }
 
 // Limits of one parse. They exceed what real files need, and stop a hostile file before it costs much
-// memory or time. docs/configuration.md lists them.
+// memory or time. docs/reference/limits.md lists them.
 const (
 	maxFiles          = 100_000    // a file counts each time it is included
 	maxPieces         = 10_000_000 // lines and braces, which bound the statements

@@ -31,6 +31,6 @@
 //   - /proc: /proc/thread-self (3.17)
 //
 // These have a fallback that users do not notice: PACKET_IGNORE_OUTGOING (4.20), /proc/pressure
-// (4.20), CLOSE_RANGE_CLOEXEC (5.11) and RESOLVE_CACHED (5.12). docs/kernels.md lists the others.
+// (4.20), CLOSE_RANGE_CLOEXEC (5.11) and RESOLVE_CACHED (5.12). docs/install.md lists the others.
 // Netlink strict checking and IPV6_MULTICAST_ALL are not used.
 package oldkernel

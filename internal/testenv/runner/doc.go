@@ -1,5 +1,5 @@
 // Command runner runs tiers of the test suite and reports the result. The Makefile calls it through
-// scripts/test. docs/testing.md describes its tiers, phases and output.
+// scripts/test. docs/contributing/testing.md describes its tiers, phases and output.
 //
 // It never repeats a test. It fails if a test fails, if any output reports a data race, or if a test
 // is skipped while CI=true.

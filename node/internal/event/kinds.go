@@ -3,7 +3,7 @@ package event
 import "strings"
 
 // EventKind names what has happened (Entry) or is wrong (Condition). Logs, the journal, status, the
-// simulator and docs/events.md use these words.
+// simulator and docs/reference/events.md use these words.
 type EventKind string
 
 // Subject is what the event is about: vrrp, check, config.
@@ -21,7 +21,7 @@ func (k EventKind) IsNoise() bool {
 	return k == EventVRRPRejected || k == EventVRRPUnknownVRID || k == EventVRRPLowerPriority
 }
 
-// All kinds. Each comment is the description in docs/events.md.
+// All kinds. Each comment is the description in docs/reference/events.md.
 const (
 	// A user requested a change, which may have been refused. See clusterctl audit.
 	EventAuditChange EventKind = "audit.change"

@@ -6,4 +6,7 @@
 //
 // With three or more directors, a master whose adverts are lost yields even if it cannot reach the new
 // master at all: it yields on the new master's next gratuitous ARP.
+//
+// In a fast takeover, 50 points of priority are a head start of only 23 ms. A backup that notices the failure
+// sooner can win instead, and the VIP then moves again.
 package policy

@@ -1,4 +1,4 @@
-// Package invariant checks the safety and liveness properties of a simulated run. docs/simulator.md
+// Package invariant checks the safety and liveness properties of a simulated run. docs/reference/scenarios.md
 // summarizes them:
 //
 //	S1, S2, L1   one owner per VIP    owners.go, liveness.go

@@ -278,7 +278,7 @@ func (j *Checker) bound(vip netip.Addr, a, b *Host) time.Duration {
 }
 
 // afterOutage is how long a VIP that was taken without a lease may have two owners once leases are granted
-// again (docs/split-brain.md). A killed daemon no longer knows that it had none.
+// again (docs/failover.md). A killed daemon no longer knows that it had none.
 const afterOutage = 3 * time.Second
 
 // checkLease checks S2 for a new pair. The configuration may leave a VIP to plain VRRP while leases

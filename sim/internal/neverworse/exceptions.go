@@ -14,7 +14,7 @@ import (
 	"quorate/vrrp"
 )
 
-// exception is a way of being worse than plain VRRP that follows from the design. docs/split-brain.md
+// exception is a way of being worse than plain VRRP that follows from the design. docs/reference/faults.md
 // gives the reason for each.
 type exception struct {
 	name string

@@ -93,7 +93,7 @@ The exit codes are the same as keepalived's:
   /etc/quorate/policy              script policy of this host
   /etc/keepalived/keepalived.conf  loaded only if given with -f
 
-The keywords are listed in /usr/share/doc/quorate/docs/keywords.md.`}
+The keywords are listed in /usr/share/doc/quorate/docs/reference/keywords.md.`}
 )
 
 const keywordsIntro = `quorate reads the keepalived.conf of keepalived 2.2.7 to 2.4.3, and adds some keywords.

@@ -27,7 +27,7 @@ type etcdFlags struct {
 func (e *etcdFlags) add(f *pflag.FlagSet) {
 	f.StringSliceVar(&e.endpoints, "etcd", nil,
 		"keep the cluster store in the etcd at these comma-separated `URLs`, such as https://HOST:2379 (see "+
-			"docs/etcd.md)")
+			"docs/directors.md)")
 	f.StringVar(&e.ca, "etcd-ca", "",
 		"CA certificate `file` for verifying etcd (default: the CAs that this host trusts)")
 	f.StringVar(&e.cert, "etcd-cert", "", "client certificate `file` for etcd")
