@@ -28,7 +28,8 @@ can start waiting before clusterd is running.
 
   vip=ADDR[=NODE]  the VIP has exactly one owner (NODE, if given); with BGP,
                    routers have an active route for it (from NODE)
-  healthy          status reports HEALTHY, which includes BGP sessions
+  healthy          status reports HEALTHY, which includes BGP sessions, and
+                   no instance waits for the first result of a script
   generation=N     every director runs generation N or later
   quorum           a majority of the members sees a leader
   node=NAME        director NAME is ready`,
@@ -115,7 +116,7 @@ func parseCondition(text string) (condition, error) {
 	case text == "healthy":
 		return func(st *health.Status) string {
 			if st.Verdict == health.Healthy {
-				return ""
+				return starting(st)
 			}
 			return verdictLine(st)
 		}, nil
@@ -132,6 +133,18 @@ func parseCondition(text string) (condition, error) {
 	}
 	return nil, console.Usagef("--for=%s: expected vip=ADDR[=NODE], healthy, generation=N, quorum or "+
 		"node=NAME", text)
+}
+
+// starting names an instance that does not know yet whether its director can take over, or returns "".
+func starting(st *health.Status) string {
+	for _, l := range st.VIPs {
+		for _, c := range l.Next {
+			if c.State == "INIT" {
+				return l.Instance + " has not started on " + c.Node
+			}
+		}
+	}
+	return ""
 }
 
 // ownedBy is the condition that a VIP has exactly one owner, which must be node if that is set.
