@@ -13,7 +13,9 @@ import (
 
 // debianKeepalived returns the command that runs the keepalived of a Debian suite.
 func debianKeepalived(t *testing.T, suite string) []string {
-	out, err := exec.CommandContext(t.Context(), "../scripts/unpack-keepalived", suite, "../build/keepalived/"+suite).Output()
+	cmd := exec.CommandContext(t.Context(), "../scripts/unpack-keepalived", suite, "../build/keepalived/"+suite)
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("cannot unpack the keepalived of %s: %v", suite, err)
 	}
