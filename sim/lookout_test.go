@@ -3,13 +3,13 @@ package sim
 import (
 	"flag"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/sim/wire"
+	"quorate/vrrp"
 )
 
 var watchMinutes = flag.Int("watch-minutes", 20, "virtual minutes of load that TestWatchedOwnersStay plays")
@@ -109,7 +109,10 @@ func busyCluster(t *testing.T, seed uint64, s *Session, configure,
 		if e.Kind != EventReport || e.Entry.Event != node.EventVRRPMaster {
 			continue
 		}
-		if takeovers++; !strings.Contains(e.Entry.Detail, "no advert from") {
+		// A backup that misses the owner's adverts preempts if it has heard another backup that missed them first.
+		timedOut := e.Entry.Reason == "master-down" && e.Entry.Facts.Case != vrrp.CaseNoPing
+		outwaited := e.Entry.Reason == "preempt" && e.Entry.Facts.Lasted >= 3*time.Second
+		if takeovers++; !timedOut && !outwaited {
 			others += e.String() + "\n"
 		}
 	}
