@@ -158,6 +158,9 @@ func TestDoctorOfIPVS(t *testing.T) {
 		}
 		return ""
 	})
+	if got := w.tryCtl("d1", "doctor", "--vip", vip.String()); got.code != 2 || strings.Contains(got.out, "ip addr del") {
+		t.Errorf("doctor takes the owner for a real server: %v", got)
+	}
 	for _, rs := range []string{"rs1", "rs2"} {
 		f := w.finds(rs, "server-address", "--vip", vip.String()+":80")
 		if f == nil {

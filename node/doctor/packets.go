@@ -237,21 +237,28 @@ func (p *patient) services(each func(v *config.VirtualServer, dev string)) {
 
 var protocols = map[string]int{"TCP": tcp, "UDP": udp, "SCTP": 132}
 
-// filterProbed checks the ports that vip_probe names.
+// filterProbed checks the ports that vip_probe names, and those of built-in checks. The latter get only a remark,
+// because a check may test a port that is meant to be closed.
 func (p *patient) filterProbed() {
 	p.vips(func(a netip.Addr, dev string, _ *config.Instance) {
-		for _, t := range p.Config.Cluster.Probes {
-			if t.V.Addr() != a {
-				continue
+		check := func(t netip.AddrPort, harm Harm, why string) {
+			if t.Addr() != a {
+				return
 			}
 			before := len(p.found)
 			p.vip = a
-			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Dst: a, Proto: tcp,
-				DPort: int(t.V.Port()), Flags: "syn"}, "client packets to tcp "+t.V.String())
+			p.passes(harm, firewall.Packet{Hook: firewall.Input, In: dev, Dst: a, Proto: tcp,
+				DPort: int(t.Port()), Flags: "syn"}, "client packets to tcp "+t.String())
 			p.vip = netip.Addr{}
 			for n := before; n < len(p.found); n++ {
-				p.found[n].Why = "clients cannot reach the program that listens on this port"
+				p.found[n].Why = why
 			}
+		}
+		for _, t := range p.Config.Cluster.Probes {
+			check(t.V, Critical, "clients cannot reach the program that listens on this port")
+		}
+		for _, t := range p.Config.CheckedPorts() {
+			check(t, Remark, "a built-in check tests this port; if clients use it too, they cannot connect")
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,12 +18,14 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/cmd/clusterctl/support"
 	"quorate/config"
 	"quorate/internal/console"
+	"quorate/node"
 	"quorate/node/doctor"
 	"quorate/node/host/examine"
 	"quorate/node/host/generations"
@@ -72,7 +75,7 @@ The exit code is 1 if something needs fixing.`,
 			var err error
 			switch {
 			case len(vips) > 0:
-				got, err = examineServer(cmd.Context(), vips, tunnel)
+				got, err = examineServer(cmd.Context(), c, vips, tunnel)
 			case file != "":
 				got, err = examineForFile(cmd.Context(), c, file, as, listen, false)
 			case all || name != "":
@@ -210,7 +213,7 @@ func examineForFile(ctx context.Context, c *cli.Session, file, as string,
 }
 
 // examineServer checks this host as a real server.
-func examineServer(ctx context.Context, vips []string, tunnel bool) (*api.Examinations, error) {
+func examineServer(ctx context.Context, c *cli.Session, vips []string, tunnel bool) (*api.Examinations, error) {
 	var cs doctor.Case
 	for _, v := range vips {
 		s := doctor.Served{Tunnel: tunnel}
@@ -219,9 +222,29 @@ func examineServer(ctx context.Context, vips []string, tunnel bool) (*api.Examin
 		} else if s.VIP, err = netip.ParseAddr(v); err != nil {
 			return nil, console.Usagef("--vip %q: expected ADDRESS or ADDRESS:PORT", console.Clean(v))
 		}
+		if ownsVIP(ctx, c, s.VIP) { // the fix for a real server would delete the VIP
+			return nil, console.Usagef("--vip is for real servers, but this host is the director that owns %v; "+
+				"run clusterctl doctor without --vip", s.VIP)
+		}
 		cs.Serves = append(cs.Serves, s)
 	}
 	r := doctor.Judge(cs, examine.Host(ctx, cs, ""))
 	r.Host, r.For = lint.ShortHost(), "a real server of "+strings.Join(vips, ", ")
 	return &api.Examinations{Reports: []doctor.Report{r}}, nil
+}
+
+// ownsVIP reports whether a clusterd on this host is MASTER for an address.
+func ownsVIP(ctx context.Context, c *cli.Session, vip netip.Addr) bool {
+	if c.Context != "" {
+		return false
+	}
+	ctx, cl, done := c.ClientFor(ctx, hungAfter)
+	defer done()
+	own, err := cl.Node(ctx)
+	return err == nil && slices.ContainsFunc(own.Instances, func(in node.InstanceStatus) bool {
+		return in.State == "MASTER" && slices.ContainsFunc(slices.Concat(in.VIPs, in.Excluded), func(text string) bool {
+			a, _ := health.VIPAddr(text)
+			return a == vip
+		})
+	})
 }
