@@ -32,6 +32,7 @@ var readsMessages = map[string]string{
 	"sim/scenario/shrink.go":              "it compares the output of two failed runs",
 	"cluster/clustertest/":                "a test suite",
 	"config/internal/importer/ignored.go": "it avoids printing one remark twice",
+	"internal/daemon/textlog.go":          "it avoids printing one detail twice",
 	"node/host/evidence/evidence.go":      "it joins the lines of an error",
 	"node/host/internal/syncpipe/":        "it prints the first line of an error",
 	"node/host/notify/postbox.go":         "it encodes long lines of a mail",
