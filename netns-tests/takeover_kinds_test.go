@@ -22,7 +22,8 @@ func debianKeepalived(t *testing.T, suite string) []string {
 	return []string{strings.TrimSpace(string(out))}
 }
 
-// The keepaliveds of Debian 11 and 13 are downloaded, so only a soak has them.
+// The keepaliveds of Debian 11 and 13 are downloaded, so only a soak has them. Its job does that beforehand, because
+// the tests have no network.
 func TestTakeOverVersions(t *testing.T) {
 	t.Parallel()
 	programs := map[string][]string{"bookworm": nil}
