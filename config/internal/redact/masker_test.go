@@ -16,7 +16,7 @@ func TestOrdinaryLinesAreShown(t *testing.T) {
 		"virtual_server 2001:db8::1 80 {", "persistence_timeout 50", "vrrp_script chk_pass {", "auth_pass",
 		"track_script {", `script "/x -p80 -u 10.0.0.1:80 -p443,80 -p/run/x.pid -port 80 -p$PORT -uroot"`,
 		`script "/x -u http://10.0.0.1:80/ -p 80 -u nobody"`, "path /a/b?user=x&page=2",
-		"$BYPASS=1", `script "/x -a 10.0.0.1 https://example.org/health"`} {
+		"------", "# _-_-_-", "$BYPASS=1", `script "/x -a 10.0.0.1 https://example.org/health"`} {
 		if m := (Masker{}); len(m.Line(line)) > 0 {
 			t.Errorf("%q becomes %q", line, Hide(line, (&Masker{}).Line(line)))
 		}

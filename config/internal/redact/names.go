@@ -36,7 +36,7 @@ func isAuthPass(name string) bool {
 		return false
 	}
 	name = normalize(name)
-	return name != "authtype" && name[0]|0x20 != 'p' && (strings.HasPrefix(name, "authpas") ||
+	return name != "authtype" && !strings.HasPrefix(name, "p") && (strings.HasPrefix(name, "authpas") ||
 		schema.Distance(name, "authpass") <= 2 || schema.Distance(name, "smtpauth") <= 1)
 }
 
