@@ -9,6 +9,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"quorate/config"
 )
 
 // converse sends messages to a language server and returns what it says to each.
@@ -121,9 +123,9 @@ func FuzzLanguageServer(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, rerr, err := s.handle(rpcMessage{Method: "textDocument/" + method,
-				Params: p}); err != nil ||
-				rerr != nil {
+			_, rerr, err := s.handle(rpcMessage{Method: "textDocument/" + method, Params: p})
+			_, unformattable := config.FormatFile("", text)
+			if mustRefuse := method == "formatting" && unformattable != nil; err != nil || (rerr != nil) != mustRefuse {
 				t.Fatal(err, rerr)
 			}
 		}
