@@ -1,7 +1,6 @@
 package netnstests
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -52,9 +51,15 @@ func TestOperatorElsewhere(t *testing.T) {
 		}
 	}
 	w.eventually(5*time.Second, "the audit is on disk", func() string {
-		if b, err := os.ReadFile(filepath.Join(w.stateDir("d1"),
-			"audit.journal")); !strings.Contains(string(b), "denied") {
-			return fmt.Sprint(err, string(b))
+		var all []byte // each command goes to a director that answers first, and is recorded there
+		for _, d := range directors {
+			b, _ := os.ReadFile(filepath.Join(w.stateDir(d), "audit.journal")) // a director without entries has none
+			all = append(all, b...)
+		}
+		for _, want := range []string{"user add alice", "push", "denied"} {
+			if !strings.Contains(string(all), want) {
+				return "no " + want + " in\n" + string(all)
+			}
 		}
 		return ""
 	})
