@@ -47,6 +47,14 @@ func (w *worker) watchGateways() {
 		w.tellFitness()
 	}
 	w.shareRoutes(true)
+	w.startObservations()
+}
+
+func (w *worker) startObservations() {
+	g, now := &w.gateways, clock.Instant()
+	if g.held == nil {
+		return
+	}
 	for k := range g.families {
 		f := &g.families[k]
 		plan := f.Next()
@@ -54,7 +62,19 @@ func (w *worker) watchGateways() {
 			continue
 		}
 		f.looking, f.began = true, now
-		go w.observeGateway(f, g.held, w.gatewayLook(k, plan))
+		held, look := g.held, w.gatewayLook(k, plan)
+		go func() {
+			w.observeGateway(f, held, look)
+			w.loop.Do(func() { w.keepPace(f) })
+		}()
+	}
+}
+
+// keepPace times the next observation of a suspect gateway. Unanswered pings fill most of a housekeeping period, so
+// after a short stall the next period would be missed, and the failover would come a second later.
+func (w *worker) keepPace(f *gatewayWatch) {
+	if pause := f.Next().Pause; pause < pathcheck.Round {
+		time.AfterFunc(f.began+pause-clock.Instant(), func() { w.loop.Do(w.startObservations) })
 	}
 }
 
