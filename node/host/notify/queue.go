@@ -38,6 +38,7 @@ type queue struct {
 type transition struct {
 	node.Notify
 	queued time.Time
+	ready  <-chan struct{} // may be nil
 }
 
 // notifyRun is a running notify script.
@@ -81,7 +82,11 @@ func (s *Scripts) SetNotifyTimeout(d time.Duration) {
 }
 
 // Notify starts the scripts of a transition after those of the subject's earlier transitions.
-func (s *Scripts) Notify(n node.Notify) {
+func (s *Scripts) Notify(n node.Notify) { s.NotifyAfter(nil, n) }
+
+// NotifyAfter is like Notify, but the scripts also wait until ready is closed, unless it is nil. Meanwhile they count
+// as unfinished.
+func (s *Scripts) NotifyAfter(ready <-chan struct{}, n node.Notify) {
 	if len(n.Commands) == 0 {
 		return
 	}
@@ -101,7 +106,7 @@ func (s *Scripts) Notify(n node.Notify) {
 			"instance", n.Name, "state", q.waiting[0].State)
 		q.waiting = q.waiting[1:]
 	}
-	q.waiting = append(q.waiting, transition{n, time.Now()})
+	q.waiting = append(q.waiting, transition{n, time.Now(), ready})
 	if !q.starting {
 		q.starting = true
 		s.changed(key, q)
@@ -129,6 +134,9 @@ func (s *Scripts) startWaiting(key string, q *queue) {
 			r.superseded = r.superseded || t.State != "MASTER_RX_LOWER_PRI" // that is no new state
 		}
 		s.mu.Unlock()
+		if t.ready != nil {
+			<-t.ready
+		}
 		for _, r := range earlier {
 			since := slices.MinFunc([]time.Time{r.began, t.queued}, time.Time.Compare)
 			r.await(since.Add(s.pacing.order))

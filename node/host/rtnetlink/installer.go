@@ -76,8 +76,9 @@ type HostAddress struct {
 
 // slot is what is to be done to one address.
 type slot struct {
-	key HostAddress
-	ops []Change
+	key     HostAddress
+	ops     []Change
+	reached func() // instead of both, see AfterQueued
 }
 
 // ChangeResult tells the event loop that an operation failed, that one works again, or that a look
@@ -134,6 +135,14 @@ func (q *Installer) Change(op Change) {
 	if op.Remove {
 		q.schedule.Cancel(key.address())
 	}
+	q.kick()
+}
+
+// AfterQueued calls f from the installer's goroutine once the operations and the note that are queued now are done.
+func (q *Installer) AfterQueued(f func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.order = append(q.order, &slot{reached: f})
 	q.kick()
 }
 
@@ -263,8 +272,13 @@ func (q *Installer) run() {
 		ops := q.nextOps()
 		q.apply(ops)
 		sent, due := q.announce()
+		reached := q.nextReached()
+		if reached != nil {
+			q.remember()
+			reached()
+		}
 		switch {
-		case len(ops) > 0:
+		case len(ops) > 0 || reached != nil:
 		case sent:
 			time.Sleep(announcePause)
 		default:
@@ -305,7 +319,7 @@ func (q *Installer) nextOps() []Change {
 	defer q.mu.Unlock()
 	var ops []Change
 	n := 0
-	for n < len(q.order) && (n == 0 || len(ops)+len(q.order[n].ops) <= addressBatch) {
+	for n < len(q.order) && q.order[n].reached == nil && (n == 0 || len(ops)+len(q.order[n].ops) <= addressBatch) {
 		ops = append(ops, q.order[n].ops...)
 		delete(q.slots, q.order[n].key)
 		n++
@@ -316,6 +330,16 @@ func (q *Installer) nextOps() []Change {
 		q.order = nil // let the array go
 	}
 	return ops
+}
+
+// nextReached takes the function of an AfterQueued that is first in the queue, or returns nil.
+func (q *Installer) nextReached() (f func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.order) > 0 && q.order[0].reached != nil {
+		f, q.order = q.order[0].reached, q.order[1:]
+	}
+	return f
 }
 
 func (q *Installer) apply(ops []Change) {

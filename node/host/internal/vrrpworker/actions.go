@@ -81,7 +81,7 @@ func (w *worker) Act(a node.Action) {
 	case node.ScriptVerdicts:
 		verdicts.Publish(w.verdicts, a.List)
 	case node.Notify:
-		w.notifiers.Notify(a)
+		w.notices = append(w.notices, a)
 	case node.AskCaught:
 		if w.cfg.Clustered() { // if it is lost, it is repeated when the cluster worker restarts
 			_ = w.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindCaught, Worker: w.cfg.Name,
@@ -158,6 +158,10 @@ func (w *worker) AfterStep() {
 		if held, ok := w.checkpoint.Update(w.machine); ok {
 			w.install.Remember(held)
 		}
+	}
+	if len(w.notices) > 0 { // as under keepalived, a script finds the addresses and routes of the new state
+		w.install.AfterQueued(w.notifiers.Hold(w.notices))
+		w.notices = nil
 	}
 	for len(w.notListening) > 0 {
 		ev := w.notListening[0]

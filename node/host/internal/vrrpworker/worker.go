@@ -56,6 +56,7 @@ type worker struct {
 	suspended     string                       // as last given to the machine
 	ownerChanges  uint64                       // as of the last status
 	standbyOwners []string                     // at the last housekeeping
+	notices       []node.Notify                // of the current step
 
 	ifaces       map[string]*iface
 	links        *rtnetlink.Links
