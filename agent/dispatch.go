@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"slices"
 
 	"quorate/agent/internal/healer"
 	"quorate/agent/internal/notifier"
@@ -10,7 +9,6 @@ import (
 	"quorate/agent/metrics"
 	"quorate/cluster"
 	"quorate/cluster/rollout"
-	"quorate/internal/fitness"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -85,18 +83,6 @@ func (s *Server) publishOwned(list []node.InstanceStatus) {
 	}
 }
 
-// topicLoss says that the sender's link loses packets. It has no data, and is repeated with each status.
-const topicLoss = "loss"
-
-func (s *Server) shareLoss(list []node.InstanceStatus) {
-	if slices.ContainsFunc(list, func(in node.InstanceStatus) bool {
-		return in.Fitness != nil && slices.Contains(in.Fitness.Host.List, fitness.Loss)
-	}) {
-		s.fleet.NoteLoss(s.self.ID().ID)
-		_ = s.peers.Publish(topicLoss, nil) // it fails only for an invalid topic
-	}
-}
-
 // fromPeer routes the topics of the metrics, healing and the notifications, and reports whether it knows the
 // topic.
 func (s *Server) fromPeer(from cluster.Member, topic string, data []byte) bool {
@@ -107,7 +93,7 @@ func (s *Server) fromPeer(from cluster.Member, topic string, data []byte) bool {
 				"error", err)
 		}
 	case topicLoss:
-		s.fleet.NoteLoss(from.ID)
+		s.hearLoss(from, data)
 	case healer.Topic:
 		s.healer.Alarm()
 	case notifier.Topic:

@@ -145,6 +145,7 @@ func newServer(cfg Config) (*Server, error) {
 	s.peers = peers.New(self, store, s.workers,
 		peers.Hooks{Status: s.nodeStatus, Answer: s.api.ServeStreamRequest, Receive: s.fromPeer})
 	s.fleet = s.peers.Fleet
+	s.gate.IsLossyTo = s.fleet.IsLossyTo
 	s.connsync = connsync.New(self, store, s.workers, s.fleet, s.gate)
 	s.api.Peers, s.api.FindGroup = s.peers, s.connsync.FindGroup
 

@@ -124,6 +124,9 @@ func (s *graySite) spareOwner(f grayFault) {
 		}
 	}
 	s.comesToPrint(time.Minute, "d1", "status", "HEALTHY", "!automatic")
+	if strings.Contains(s.logOf("d1"), "flooding") {
+		s.Error("d1 takes the other members for a flood")
+	}
 	time.Sleep(20 * time.Second)
 	if n := s.takeovers() - before; n > 0 && f.name != lossyPort.name {
 		s.Fatalf("%d takeovers although the owner was no worse than the others", n)

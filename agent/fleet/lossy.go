@@ -2,25 +2,50 @@ package fleet
 
 import (
 	"cmp"
+	"net/netip"
+	"slices"
 	"time"
+
+	"quorate/api"
+	"quorate/cluster"
+	"quorate/node"
 )
 
 // While a member's link loses packets, a report may need several retransmissions. Otherwise each member would call
 // another one unreachable at random, and the cause would be out of sight.
 const lossyBudget, lossyDialBudget, lossyFor = 5 * time.Second, 10 * time.Second, time.Minute
 
-// NoteLoss says that the link of a member, which may be this one, loses packets.
-func (f *Members) NoteLoss(id uint64) { f.lossAt.Store(id, time.Now()) }
+// loss is what a member last said about its link.
+type loss struct {
+	at      time.Time
+	finding node.Condition
+}
 
-// IsLossy reports whether that was said of a member recently.
-func (f *Members) IsLossy(id uint64) bool {
-	v, _ := f.lossAt.Load(id)
-	at, said := v.(time.Time)
-	return said && time.Since(at) < lossyFor
+// NoteLoss records a member's finding that its link loses packets. The member may be this one.
+func (f *Members) NoteLoss(id uint64, finding node.Condition) {
+	f.losses.Store(id, loss{time.Now(), finding})
+}
+
+// IsLossy reports whether a member has had that finding recently.
+func (f *Members) IsLossy(id uint64) bool { return f.lossOf(id) != nil }
+
+func (f *Members) lossOf(id uint64) *node.Condition {
+	v, _ := f.losses.Load(id)
+	if l, said := v.(loss); said && time.Since(l.at) < lossyFor {
+		return &l.finding
+	}
+	return nil
+}
+
+// IsLossyTo reports whether an address is that of a member, and its link or this member's loses packets.
+func (f *Members) IsLossyTo(a netip.Addr) bool {
+	return slices.ContainsFunc(f.All(), func(m cluster.Member) bool {
+		return api.HostOf(m).WithZone("") == a.WithZone("") && (f.IsLossy(m.ID) || f.IsLossy(f.Self().ID))
+	})
 }
 
 func (f *Members) hasLossy() bool {
-	for id := range f.lossAt.Range {
+	for id := range f.losses.Range {
 		if id, _ := id.(uint64); f.IsLossy(id) {
 			return true
 		}

@@ -38,7 +38,7 @@ type Members struct {
 	Journals func(ctx context.Context, since time.Time, reports []health.Report) api.Events
 
 	explained explained
-	lossAt    sync.Map // by member ID, see NoteLoss
+	losses    sync.Map // by member ID, see NoteLoss
 }
 
 // All are the members as far as this one knows, itself included.

@@ -50,7 +50,7 @@ func (f *Members) ReportsOf(ctx context.Context, members []cluster.Member) []hea
 					out[i].Echo = <-ping
 				}
 				e := api.AsError(err)
-				out[i].Next = f.Next(m)
+				out[i].Next, out[i].Loss = f.Next(m), f.lossOf(m.ID)
 				out[i].Err, out[i].Failure = e.Message, e.Failure()
 				out[i].Denied = e.Code == api.CodeDenied && out[i].Failure == problem.NotMember
 				said, as := e.Dropped, e.JoinAs

@@ -114,6 +114,9 @@ func (s *Status) findings(reports []Report) (all []finding) {
 	}
 	for _, r := range reports {
 		if r.Status == nil {
+			if r.losesPackets() {
+				all = addFinding(all, finding{Condition: *r.Loss}, r.Member.Name)
+			}
 			continue
 		}
 		badLink := r.hasBadLink()
@@ -155,18 +158,24 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			if c.Kind == node.EventIPVSMissing && r.owns() {
 				f.Critical = true // clients are sent here
 			}
-			at := slices.IndexFunc(all, func(o finding) bool {
-				return o.Kind == f.Kind && o.Subject == f.Subject && o.Case == f.Case && o.Text == f.Text && o.Todo == f.Todo
-			})
-			if at < 0 {
-				at, all = len(all), append(all, f)
-			}
-			if !slices.Contains(all[at].on, r.Member.Name) { // both of its workers may say so
-				all[at].on = append(all[at].on, r.Member.Name)
-			}
-			all[at].Critical, all[at].known = all[at].Critical || f.Critical, all[at].known || f.known
+			all = addFinding(all, f, r.Member.Name)
 		}
 	}
+	return all
+}
+
+// addFinding adds a director's finding, or adds the director to one in the same words.
+func addFinding(all []finding, f finding, director string) []finding {
+	at := slices.IndexFunc(all, func(o finding) bool {
+		return o.Kind == f.Kind && o.Subject == f.Subject && o.Case == f.Case && o.Text == f.Text && o.Todo == f.Todo
+	})
+	if at < 0 {
+		at, all = len(all), append(all, f)
+	}
+	if !slices.Contains(all[at].on, director) { // both of its workers may say so
+		all[at].on = append(all[at].on, director)
+	}
+	all[at].Critical, all[at].known = all[at].Critical || f.Critical, all[at].known || f.known
 	return all
 }
 

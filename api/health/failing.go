@@ -23,6 +23,25 @@ func (r Report) hasBadLink() bool {
 		func(c node.Condition) bool { return c.Kind == node.EventPathFinding && fitness.OfLink(string(c.Case)) })
 }
 
+// losesPackets reports whether a member's silence can be due to the packet loss that it has announced.
+func (r Report) losesPackets() bool {
+	return r.Loss != nil && !r.Denied && r.Failure != problem.NotListening
+}
+
+// lossyEnd returns the member whose packet loss can explain the silence of r, or "".
+func (s *Status) lossyEnd(r Report, reports []Report) string {
+	if r.losesPackets() {
+		return r.Member.Name
+	}
+	isLoss := func(c node.Condition) bool { return c.Kind == node.EventPathFinding && c.Case == fitness.Loss }
+	for _, own := range reports {
+		if own.Member.Name == s.From && own.Status != nil && slices.ContainsFunc(own.Status.Conditions, isLoss) {
+			return s.From
+		}
+	}
+	return ""
+}
+
 // clientsConnect reports whether the owner of a service has seen real clients, although probes fail.
 func clientsConnect(reports []Report, service string) bool {
 	return slices.ContainsFunc(reports, func(r Report) bool {

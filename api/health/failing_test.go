@@ -70,3 +70,28 @@ node d2 committed=3 saved=3 vrrp=3 checker=3
 		}
 	}
 }
+
+// If all links lose packets, no whole report arrives. The members' short notices still show the shared fault.
+func TestAnnouncedLossIsMerged(t *testing.T) {
+	reports, err := apitest.Reports(`node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+node d3 committed=3 saved=3 vrrp=3 checker=3
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	loss := node.Condition{Kind: node.EventPathFinding, Case: fitness.Loss, Text: "loss"}
+	reports[0].Status.Conditions = []node.Condition{loss}
+	for k := 1; k < len(reports); k++ {
+		reports[k].Status, reports[k].Err, reports[k].Loss = nil, "no answer", &loss
+	}
+	problems := health.Merge("d1", reports, apitest.Now).Problems
+	if problems[0].Text != "d1, d2, d3: loss" {
+		t.Errorf("got %+v", problems)
+	}
+	for _, p := range problems {
+		if strings.Contains(p.Text, "may be down") {
+			t.Error(p.Text)
+		}
+	}
+}

@@ -46,6 +46,9 @@ type Report struct {
 	Reached string
 	// Met is another host that answers the asking member, when no member does.
 	Met netip.Addr
+	// Loss is the member's own recent finding of packet loss, if it did not answer. That short message can pass a link
+	// on which a whole report times out.
+	Loss *node.Condition
 }
 
 // withFacts returns a copy of reports in which members of earlier releases have typed facts too.

@@ -60,7 +60,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	service := fmt.Sprintf("on %s: systemctl status clusterd", name)
 	inbound := checkFirewall(name) + "; if no rule drops the traffic, check that host's cable and switch port"
 	owned, cut := ownedBy(r, reports), accused(r, reports, node.EventVRRPUnheard)
-	relieved := accused(r, reports, node.EventVRRPCutOff)
+	relieved, lossy := accused(r, reports, node.EventVRRPCutOff), s.lossyEnd(r, reports)
 	heard := "; its host may be down"
 	leads := slices.ContainsFunc(reports, func(own Report) bool { // s.Leader may be another member's view
 		return own.Member.Name == s.From && own.Status != nil && s.Leader == name && own.Status.Store.Leader == r.Member.ID
@@ -98,6 +98,9 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return text + fmt.Sprintf(". It is being moved to the address %s, which is not configured on "+
 				"its host yet", r.Next),
 			fmt.Sprintf("on %s: add the new address to an interface, and check with ip -br addr", name)
+	case lossy != "" && failure != problem.NotListening:
+		return text + "; the link of " + lossy + " loses packets, which may be the only cause",
+			"on " + name + ": clusterctl status"
 	case len(cut) > 0:
 		return text + fmt.Sprintf("; its adverts arrive on other network segments, but not on the one "+
 				"used by %s", strings.Join(cut, ", ")),

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,8 @@ type Gate struct {
 	Store   *localstore.Manager
 	Conns   inbound.Conns   // open connections
 	Callers inbound.Callers // rejected callers
+	// IsLossyTo reports whether an address is that of a member to which packets are known to be lost.
+	IsLossyTo func(netip.Addr) bool
 
 	lastRemoval atomic.Int64 // when a member was last removed, in Unix nanoseconds
 }
@@ -49,6 +52,14 @@ func (gate *Gate) Reject(why inbound.Why, member, detail, remote string) {
 		return
 	}
 	gate.Callers.Note(why, member, detail, identity.SourceOf(remote), gate.Self.Now(), gate.Self.Log)
+}
+
+// RejectHandshake records a failed TLS handshake, unless packet loss explains it. Otherwise an operator would be told
+// to block a member.
+func (gate *Gate) RejectHandshake(remote string) {
+	if !gate.IsLossyTo(identity.SourceOf(remote)) {
+		gate.Reject(inbound.NoKey, "", "", remote)
+	}
 }
 
 // removalGrace is how long a removed member may keep connecting unreported. It learns of its

@@ -89,7 +89,7 @@ func (s *Server) handshake(ctx context.Context, g *inbound.Conn, q queues) {
 	if err != nil {
 		if !errors.Is(err, context.Canceled) {
 			s.Self.Log.Debug("refused a connection", "peer", c.RemoteAddr().String(), "error", err)
-			s.Gate.Reject(inbound.NoKey, "", "", g.RemoteAddr().String())
+			s.Gate.RejectHandshake(g.RemoteAddr().String())
 		}
 		_ = g.Close()
 		return
