@@ -95,7 +95,7 @@ func (d *daemon) lookOut(p *process, ev node.Event) {
 		switch a := a.(type) {
 		case node.AskOwner:
 			if n := d.k.NIC(a.Interface); n != nil {
-				d.k.PingOn(n, a.Addr, probeID)
+				d.k.PingOn(n, a.Addr, probeID, a.Confirm)
 			}
 		case node.OwnerSilent:
 			d.feed(a)

@@ -98,7 +98,7 @@ func (l *Driver) turn(news func(any)) {
 	for _, a := range l.m.Ready() {
 		switch a := a.(type) {
 		case node.AskOwner:
-			l.ping(a.Interface, a.Addr)
+			l.ping(a)
 		case node.OwnerSilent:
 			news(a)
 		}
@@ -111,13 +111,17 @@ func (l *Driver) turn(news func(any)) {
 }
 
 // ping sends one echo request. An error counts as a lost probe.
-func (l *Driver) ping(dev string, to netip.Addr) {
-	p, err := l.socket(dev, to.Is6())
+func (l *Driver) ping(a node.AskOwner) {
+	flags := 0
+	if a.Confirm {
+		flags = unix.MSG_CONFIRM
+	}
+	p, err := l.socket(a.Interface, a.Addr.Is6())
 	if err == nil {
-		err = p.send(to, 0)
+		err = p.send(a.Addr, 0, flags)
 	}
 	if err != nil {
-		l.log.Debug("cannot send a liveness probe", "interface", dev, "to", to, "error", err)
+		l.log.Debug("cannot send a liveness probe", "interface", a.Interface, "to", a.Addr, "error", err)
 	}
 }
 

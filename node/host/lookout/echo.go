@@ -49,7 +49,7 @@ func (e *Echoes) Ping(to netip.Addr, ifindex int, within time.Duration, answered
 	if err != nil {
 		return err
 	}
-	if err := s.send(to, ifindex); err != nil {
+	if err := s.send(to, ifindex, 0); err != nil {
 		return err
 	}
 	now := clock.Instant()

@@ -62,18 +62,18 @@ func openPinger(dev string, ipv6 bool) (*pinger, error) {
 	return p, nil
 }
 
-func (p *pinger) send(to netip.Addr, ifindex int) error {
+func (p *pinger) send(to netip.Addr, ifindex, flags int) error {
 	p.seq++
 	var b [8]byte
 	binary.BigEndian.PutUint16(b[4:], p.id)
 	binary.BigEndian.PutUint16(b[6:], p.seq)
 	if p.ipv6 {
 		b[0] = echoRequest6 // the kernel adds the checksum
-		return nowait.SendIP(p.fd, b[:], nil, to, ifindex, 0)
+		return nowait.SendIP(p.fd, b[:], nil, to, ifindex, flags)
 	}
 	b[0] = echoRequest4
 	binary.BigEndian.PutUint16(b[2:], neigh.Checksum(b[:]))
-	return nowait.SendIP(p.fd, b[:], nil, to, 0, 0)
+	return nowait.SendIP(p.fd, b[:], nil, to, 0, flags)
 }
 
 // receive passes on the sender of each reply that has arrived.

@@ -37,6 +37,9 @@ type WatchedOwner struct {
 // AskOwner sends one ICMP echo request. A reply comes back as Answered.
 type AskOwner struct {
 	Answered
+	// Confirm says that the last request was answered, so the kernel need not verify the host's MAC address. On a lossy
+	// link that verification can fail, which holds back all requests for a second.
+	Confirm bool
 	// Deprecated: the kernel chooses the source address.
 	From netip.Addr
 }

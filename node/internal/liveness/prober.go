@@ -192,7 +192,8 @@ func (l *Prober) probe(w *watch) {
 	if w.asked++; w.asked == 2 {
 		w.hurried = l.now
 	}
-	l.ping(w.Interface, w.Host)
+	l.out = append(l.out, event.AskOwner{Answered: event.Answered{Interface: w.Interface, Addr: w.Host},
+		Confirm: w.asked == 1 && w.answers > 0})
 	trusted := w.answers == trustReplies
 	switch {
 	case w.asked == 1:

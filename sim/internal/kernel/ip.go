@@ -141,8 +141,11 @@ func (k *Kernel) Ping(dst netip.Addr, id, seq uint16) {
 	k.sendVia(k.nextHop(dst), packet{dst: dst, echo: wire.Echo{Type: wire.EchoRequest, ID: id, Seq: seq}})
 }
 
-// PingOn sends an echo request from one NIC, if the destination is on its segment.
-func (k *Kernel) PingOn(n *NIC, dst netip.Addr, id uint16) {
+// PingOn sends an echo request from one NIC, if the destination is on its segment. confirm is MSG_CONFIRM.
+func (k *Kernel) PingOn(n *NIC, dst netip.Addr, id uint16, confirm bool) {
+	if e := n.neigh[dst]; confirm && e != nil && e.valid() && e.state != neighProbe {
+		e.set(k, neighReachable)
+	}
 	if src := n.Source(dst); src.IsValid() {
 		k.resolve(n, dst, packet{src: src, echo: wire.Echo{Type: wire.EchoRequest, ID: id}})
 	}
