@@ -17,7 +17,7 @@ import (
 // The invariant: once the kernel has been given the whole table, it counts for each pool at least the rows that other
 // directors reported, less those that changed after the counters were read. A pool that satisfies it is complete. One
 // that does not has entries missing. A pool whose real server is not in the kernel is unknown, never complete. Entries
-// on ports that the kernel does not count are outside the invariant: only markers confirm them.
+// on ports that the kernel does not count, and disputed rows, are outside the invariant: only markers confirm them.
 type audit struct {
 	id      uint64 // of the last Count
 	waiting bool   // for its answer
@@ -242,7 +242,7 @@ func (r *Relay) countRow(e connsync.Entry) {
 	if c.all[kind]++; !sure {
 		c.marked[kind]++
 	}
-	if !sure || e.Opens() || e.Timeout() <= expiresSoon || !c.Counts(server.Port()) {
+	if !sure || e.Opens() || e.Timeout() <= expiresSoon || !c.Counts(server.Port()) || r.isDisputed(e) {
 		return
 	}
 	switch a := r.find(vip); {
@@ -251,6 +251,16 @@ func (r *Relay) countRow(e connsync.Entry) {
 	case !a.here && a.released:
 		c.copies[kind]++
 	}
+}
+
+// isDisputed reports whether a kernel has reported another real server for a row. That kernel keeps its own entry, so
+// no repair could make it count the row.
+func (r *Relay) isDisputed(row connsync.Entry) bool {
+	if !r.active.has(row) {
+		return false
+	}
+	_, s := r.t.lookUp(row)
+	return s.lineage == disputed
 }
 
 // expected is how many copies the kernel must have. Its own entries lack the table's margin of up to a
