@@ -25,7 +25,7 @@ const (
 	// examineEvery is the shortest pause between two background runs of doctor's data-path checks, and
 	// examineAgain the pause while there is a finding.
 	examineEvery, examineAgain = 20 * time.Second, 5 * time.Second
-	// examineShare lengthens the pause to this multiple of a run's duration, up to examineAtLeast.
+	// examineShare lengthens the pause to this multiple of a run's cost, up to examineAtLeast.
 	// Large firewalls and connection tables are expensive to read.
 	examineShare, examineAtLeast = 100, 5 * time.Minute
 	maxFindings                  = 10
@@ -51,11 +51,19 @@ type dataPath struct {
 	firewall   *nft.Changes
 	hastenFrom time.Duration
 	testFrom   time.Duration // see testShare
-	took       time.Duration // the last run
+	runs       runTimes
 	findings   []node.Condition
 	unserved   []netip.AddrPort // see fitness.Facts.Ports
 	blocks     []doctor.Finding // the findings that make this host unfit
 }
+
+// runTimes has the durations of the last runs of the host checks.
+type runTimes [3]time.Duration
+
+func (r *runTimes) add(took time.Duration) { *r = runTimes{r[1], r[2], took} }
+
+// cost returns the shortest. A run that was slow because the host was busy must not suspend the checks for minutes.
+func (r *runTimes) cost() time.Duration { return slices.Min(r[:]) }
 
 func (d *dataPath) configure(c *config.Config) {
 	d.devices, d.instances = map[netip.Addr]string{}, map[netip.Addr]string{}
@@ -111,7 +119,7 @@ func (d *dataPath) examines(c *config.Config) bool {
 
 func (d *dataPath) isDue(now time.Duration) bool {
 	if now >= d.hastenFrom && d.firewall.Happened() {
-		d.hastenFrom = now + max(examineAgain, examineShare*d.took)
+		d.hastenFrom = now + max(examineAgain, examineShare*d.runs.cost())
 		return true
 	}
 	return now >= d.examineAt
@@ -212,8 +220,10 @@ func (w *worker) examinePath(cfg *config.Config, watchFirewall bool) {
 	}
 	w.loop.Do(func() {
 		d := &w.path
-		d.examining, d.took = false, now-began
-		d.examineAt, d.testFrom = now+min(max(pause, examineShare*d.took), examineAtLeast), began+testShare*d.took
+		d.examining = false
+		d.runs.add(now - began)
+		d.examineAt = now + min(max(pause, examineShare*d.runs.cost()), examineAtLeast)
+		d.testFrom = began + testShare*d.runs.cost()
 		since := began
 		if len(d.findings) > 0 {
 			since = d.findings[0].SinceAt
