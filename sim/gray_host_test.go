@@ -156,8 +156,9 @@ func (h *grayHost) tellFitness() {
 	for _, c := range h.findings() {
 		names.Add(string(c.Case))
 	}
-	if !slices.Equal(names.List, h.proc.m.Status()[0].Fitness.Host.List) {
-		h.feed(node.Fitness{Report: fitness.Report{Instances: map[string]fitness.Facts{"VI_1": {Host: names}}}})
+	now := fitness.Facts{Host: names, Suspect: h.gateway.Suspect()}
+	if was := h.proc.m.Status()[0].Fitness; !slices.Equal(names.List, was.Host.List) || now.Suspect != was.Suspect {
+		h.feed(node.Fitness{Report: fitness.Report{Instances: map[string]fitness.Facts{"VI_1": now}}})
 	}
 }
 

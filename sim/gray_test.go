@@ -213,6 +213,9 @@ func TestHealingTimes(t *testing.T) {
 		all := slices.Sorted(slices.Values(took[fault]))
 		inTime, _ := slices.BinarySearch(all, grayLimits[fault]+1)
 		t.Logf("%s: median %v, longest %v, %d of %d in time", fault, all[len(all)/2], all[len(all)-1], inTime, len(all))
+		if spare := grayLimits[fault] - all[len(all)-1]; fault == fitness.Gateway && spare < 3*time.Second {
+			t.Errorf("%s: only %v remain for a busy host and the client's retry", fault, spare)
+		}
 		if late := len(all) - inTime; late > 0 && (fault != fitness.Loss || late > len(all)/20) { // loss is a matter of chance
 			t.Errorf("%s: %d moves took longer than %v", fault, late, grayLimits[fault])
 		}

@@ -1,6 +1,7 @@
 package fitness
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 )
@@ -13,6 +14,8 @@ type Facts struct {
 	Trackers Names `json:"trackers,omitzero"`
 	// Host are the checks of doctor that find client traffic lost on this host, NoIPVS, and see OfLink.
 	Host Names `json:"host,omitzero"`
+	// Suspect is a finding that is about to enter Host. It counts for nothing, but lets a backup test itself in time.
+	Suspect string `json:"suspect,omitempty"`
 	// Services are the virtual servers that have no real server here, or too few for their quorum.
 	Services Names `json:"services,omitzero"`
 	// Ports are those of vip_probe lines on which no program listens here.
@@ -41,6 +44,7 @@ const (
 // Add merges the facts of another instance of the sync group.
 func (f *Facts) Add(o Facts) {
 	f.Host.Merge(o.Host)
+	f.Suspect = cmp.Or(f.Suspect, o.Suspect)
 	f.Services.Merge(o.Services)
 	f.Ports.Merge(o.Ports)
 	f.Servers.Merge(o.Servers)

@@ -1,8 +1,8 @@
 // Package heal decides when the cluster moves a VIP away from an owner that is alive but fails clients. Each director
 // runs a [Machine], and acts only for itself, through the failover override that an operator would use:
 //
-//   - An owner with a finding about its host raises an alarm, and so does a backup whose probes fail. The directors
-//     then ask each other for their status. Without an alarm nothing is sent.
+//   - An owner that has or suspects a finding about its host raises an alarm, and so does a backup whose probes fail.
+//     The directors then ask each other for their status. Without an alarm nothing is sent.
 //   - A fit backup tests itself for the same fault. If it passes, and the fault is seen again after that, it takes
 //     the VIP (takeover.go). That order of events rules out a fault that all directors share, even a short one.
 //   - The old owner takes the VIP again if clients are no better off. Otherwise it ends the override once it has been

@@ -173,7 +173,7 @@ func (m *Machine) lookAt(u *unit) {
 	free := order.Node == "" || automatic // of an operator's failover
 	switch {
 	case u.isIn(vrrp.Master) && u.heals():
-		m.raises = m.raises || impaired && free
+		m.raises = m.raises || (impaired || u.instances[0].Fitness.Suspect != "") && free
 		m.repairDelivery(u)
 		m.watchClients(u)
 	case u.isIn(vrrp.Backup):

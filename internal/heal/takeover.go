@@ -31,6 +31,9 @@ func (m *Machine) takeOver(u *unit, replaced bool) (testing bool) {
 	if e.finding == "" {
 		e = m.probeEvidence(u, owner)
 	}
+	if e.finding == "" { // it has not been seen for certain, so it only starts the test
+		e.finding = owner.status().Instance(u.name()).Fitness.Suspect
+	}
 	// A repaired director may have its VIP back during the pause, which then begins again.
 	returns := replaced && u.moved.isRepaired(m.now)
 	waits := u.pause.lasts(m.now) && !returns || replaced && u.moved.isUnrepaired(m.now)

@@ -202,6 +202,15 @@ func (g *Gateway) Doubt() (fault string, r Route) {
 	return "", Route{}
 }
 
+// Suspect returns fitness.Gateway if a whole sample of pings is lost as well as the ping before, but that is no fault
+// yet. Otherwise it returns "".
+func (g *Gateway) Suspect() string {
+	if g.bad > 1 && !g.lost && g.fault() == "" {
+		return fitness.Gateway
+	}
+	return ""
+}
+
 func (g *Gateway) learnRoute(now time.Duration, o Observation) {
 	lost := o.Route == Route{}
 	mayBeScript := lost && !g.settled && !g.always

@@ -129,6 +129,11 @@ func (g *gateways) conditions() (list []node.Condition) {
 // addTo makes the host unfit for the instances behind a failed gateway.
 func (g *gateways) addTo(r *fitness.Report, path *dataPath) {
 	for k := range g.families {
+		if suspect := g.families[k].Suspect(); suspect != "" {
+			for _, vip := range behind(path.devices, g.families[k].Known()) {
+				r.Update(path.instances[vip], func(f *fitness.Facts) { f.Suspect = suspect })
+			}
+		}
 		fault, route := g.families[k].Doubt()
 		if c, is := g.families[k].Fault(); is {
 			fault, route = string(c.Case), g.families[k].Known()
