@@ -41,7 +41,7 @@ var suspects = []struct {
 }
 
 // exclude says what the move did not come of, and what could not be seen. An event counts as a
-// suspect for a minute. Only the journals of the two owners tell, if they answer and reach back.
+// suspect for a minute, and a finding for as long as it lasts. Only the journals of the two owners tell, if they answer and reach back.
 // t is the transition, or the second owner's takeover if the VIP stayed.
 func (s *Story) exclude(ev *api.Events, t node.Entry) {
 	began, whole := t.Time.Add(-causeSpan), true
@@ -71,7 +71,11 @@ func (s *Story) exclude(ev *api.Events, t node.Entry) {
 	if !whole {
 		return
 	}
+	lasting := openFindings(ev.Entries, began)
 	for _, x := range suspects {
+		if slices.ContainsFunc(lasting, func(e node.Entry) bool { return slices.Contains(owners, e.Node) && x.is(e) }) {
+			continue
+		}
 		if s.Root != nil && x.is(*s.Root) || x.name == stall && s.mayHaveStalled(ev, owners, began) {
 			continue
 		}

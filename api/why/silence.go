@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"quorate/cluster/holder"
+	"quorate/internal/fitness"
 	"quorate/internal/problem"
 	"quorate/node"
 	"quorate/vrrp"
@@ -214,7 +216,11 @@ func (p *past) lostAt(e, t node.Entry, old string) bool {
 func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 	c := problem.Cause{Director: old, Peer: t.Node}
 	_, silent := p.Silent[old]
+	lossy := p.losingPackets(t.Time, old, t.Node)
 	switch {
+	case lossy != "" && p.livedOn(old, t):
+		c.Reasons = []problem.Reason{problem.Partition}
+		return c, fmt.Sprintf("%s missed the adverts of %s while %s reported packet loss", t.Node, old, lossy)
 	case p.livedOn(old, t):
 		c.Reasons = []problem.Reason{problem.Partition, problem.Firewall, problem.SendFailed, problem.Stalled}
 		return c, fmt.Sprintf("%[2]s stopped receiving adverts from %[1]s, although %[1]s is still up. "+
@@ -224,6 +230,11 @@ func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 			" stopped, and " + p.whyMissing(old)
 	}
 	c.Reasons = []problem.Reason{problem.HostDown, problem.Stalled, problem.Partition, problem.LinkDown, problem.Firewall}
+	if lossy != "" {
+		c.Reasons = append(c.Reasons, problem.Killed)
+		return c, fmt.Sprintf("%s missed the adverts of %s while %s reported packet loss, which may be the only cause",
+			t.Node, old, lossy)
+	}
 	if p.hangs(old, t) {
 		return problem.Cause{Director: old, Peer: t.Node, Reasons: []problem.Reason{problem.Stalled, problem.Firewall}},
 			"adverts from " + old + " stopped, and its host answers only pings: clusterd is hung, or a firewall blocks it"
@@ -232,6 +243,24 @@ func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 		c.Reasons = append(c.Reasons, problem.Killed)
 	}
 	return c, "adverts from " + old + " stopped: " + p.whyMissing(old)
+}
+
+// losingPackets names those of some directors that had an open finding of packet loss at an instant.
+func (p *past) losingPackets(at time.Time, directors ...string) string {
+	return strings.Join(slices.DeleteFunc(directors, func(name string) bool {
+		return !slices.ContainsFunc(openFindings(p.Entries, at),
+			func(e node.Entry) bool { return e.Node == name && e.Facts.Case == fitness.Loss })
+	}), " and ")
+}
+
+// openFindings returns the findings about hosts and their links that had begun and not ended at an instant.
+func openFindings(entries []node.Entry, at time.Time) (open []node.Entry) {
+	for k, e := range entries {
+		if e.Event == node.EventPathFinding && e.To != "over" && !e.Time.After(at) && !over(entries[k+1:], e, at) {
+			open = append(open, e)
+		}
+	}
+	return open
 }
 
 // hangs reports whether old answers only pings, and did answer them at the takeover t.
