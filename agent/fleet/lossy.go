@@ -8,12 +8,16 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/fitness"
 	"quorate/node"
 )
 
 // While a member's link loses packets, a report may need several retransmissions. Otherwise each member would call
 // another one unreachable at random, and the cause would be out of sight.
 const lossyBudget, lossyDialBudget, lossyFor = 5 * time.Second, 10 * time.Second, time.Minute
+
+// bothLossyFor replaces lossyFor in lastLossOf.
+const bothLossyFor = 10 * time.Minute
 
 // loss is what a member last said about its link.
 type loss struct {
@@ -27,14 +31,33 @@ func (f *Members) NoteLoss(id uint64, finding node.Condition) {
 }
 
 // IsLossy reports whether a member has had that finding recently.
-func (f *Members) IsLossy(id uint64) bool { return f.lossOf(id) != nil }
+func (f *Members) IsLossy(id uint64) bool { return f.lossOf(id, lossyFor) != nil }
 
-func (f *Members) lossOf(id uint64) *node.Condition {
+func (f *Members) lossOf(id uint64, within time.Duration) *node.Condition {
 	v, _ := f.losses.Load(id)
-	if l, said := v.(loss); said && time.Since(l.at) < lossyFor {
+	if l, said := v.(loss); said && time.Since(l.at) < within {
 		return &l.finding
 	}
 	return nil
+}
+
+// lastLossOf returns the finding of a member that does not answer. While this member loses packets too, few messages
+// arrive, so the last one counts for longer.
+func (f *Members) lastLossOf(id uint64) *node.Condition {
+	if f.IsLossy(f.Self().ID) {
+		return f.lossOf(id, bothLossyFor)
+	}
+	return f.lossOf(id, lossyFor)
+}
+
+// noteReport updates what is known of a member's link from its status.
+func (f *Members) noteReport(id uint64, st *api.NodeStatus) {
+	isLoss := func(c node.Condition) bool { return c.Kind == node.EventPathFinding && c.Case == fitness.Loss }
+	if at := slices.IndexFunc(st.Conditions, isLoss); at >= 0 {
+		f.NoteLoss(id, st.Conditions[at])
+	} else if !f.IsLossy(id) {
+		f.losses.Delete(id)
+	}
 }
 
 // IsLossyTo reports whether an address is that of a member, and its link or this member's loses packets.

@@ -50,7 +50,7 @@ func (f *Members) ReportsOf(ctx context.Context, members []cluster.Member) []hea
 					out[i].Echo = <-ping
 				}
 				e := api.AsError(err)
-				out[i].Next, out[i].Loss = f.Next(m), f.lossOf(m.ID)
+				out[i].Next, out[i].Loss = f.Next(m), f.lastLossOf(m.ID)
 				out[i].Err, out[i].Failure = e.Message, e.Failure()
 				out[i].Denied = e.Code == api.CodeDenied && out[i].Failure == problem.NotMember
 				said, as := e.Dropped, e.JoinAs
@@ -65,6 +65,7 @@ func (f *Members) ReportsOf(ctx context.Context, members []cluster.Member) []hea
 				}
 				return
 			}
+			f.noteReport(m.ID, st)
 			out[i].Status, out[i].Ahead = st, Ahead(asked, st.Time, f.Now())
 		})
 	}

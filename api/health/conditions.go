@@ -125,6 +125,8 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			switch {
 			case badLink && (c.Kind == node.EventPathProbe || c.Kind == node.EventLinkLoss): // its own link explains them
 				continue
+			case c.Case == fitness.ClientsConnect && !probesFail(reports, c.Subject): // there is nothing to dispute
+				continue
 			case c.Kind == node.EventServiceAddress: // see mergeHomeless
 				continue
 			case c.Kind == node.EventVRRPNoLease && c.Case != node.CaseUnfenced && s.unleased != nil: // see judgeOwner
@@ -210,6 +212,9 @@ func (f finding) words() (subject, text, todo string) {
 	}
 	if f.Kind == node.EventCertificateExpiry { // its remedy says where it applies
 		return subject, text, todo
+	}
+	if f.Kind == node.EventPathFinding && f.Case == fitness.Loss && len(f.on) > 1 {
+		return subject, text, "check the switches and the gateway that " + on + " share. A failover between them does not help"
 	}
 	if !slices.Contains(elsewhere, f.Kind) && todo != "" {
 		todo = "on " + on + ": " + todo

@@ -42,6 +42,22 @@ func (s *Status) lossyEnd(r Report, reports []Report) string {
 	return ""
 }
 
+// lossExplainsSilence reports whether packet loss can be the reason for each report that is missing.
+func (s *Status) lossExplainsSilence(reports []Report) bool {
+	return !slices.ContainsFunc(reports, func(r Report) bool {
+		return r.Status == nil && (r.Failure == problem.NotListening || s.lossyEnd(r, reports) == "")
+	})
+}
+
+// probesFail reports whether a director with a sound link reports failed probes of a service.
+func probesFail(reports []Report, service string) bool {
+	return slices.ContainsFunc(reports, func(r Report) bool {
+		return r.Status != nil && !r.hasBadLink() && slices.ContainsFunc(r.Status.Conditions, func(c node.Condition) bool {
+			return c.Kind == node.EventPathProbe && c.Subject == service && c.Case != fitness.ClientsConnect
+		})
+	})
+}
+
 // clientsConnect reports whether the owner of a service has seen real clients, although probes fail.
 func clientsConnect(reports []Report, service string) bool {
 	return slices.ContainsFunc(reports, func(r Report) bool {
@@ -60,7 +76,7 @@ func (s *Status) isOwnLoss(p Problem) bool {
 func (s *Status) consequencesOf(p Problem) []Code {
 	codes := problem.Lookup(p.Code).Explains
 	if s.isOwnLoss(p) {
-		return slices.Concat(codes, []Code{problem.Unreachable, problem.NoQuorum, Code(node.EventVRRPDeaf)})
+		return slices.Concat(codes, []Code{problem.Unreachable, problem.Unreached, problem.NoQuorum, Code(node.EventVRRPDeaf)})
 	}
 	return codes
 }

@@ -81,17 +81,40 @@ node d3 committed=3 saved=3 vrrp=3 checker=3
 		t.Fatal(err)
 	}
 	loss := node.Condition{Kind: node.EventPathFinding, Case: fitness.Loss, Text: "loss"}
-	reports[0].Status.Conditions = []node.Condition{loss}
+	reports[0].Status.Conditions, reports[0].Status.Store.HasQuorum = []node.Condition{loss}, false
 	for k := 1; k < len(reports); k++ {
 		reports[k].Status, reports[k].Err, reports[k].Loss = nil, "no answer", &loss
 	}
 	problems := health.Merge("d1", reports, apitest.Now).Problems
-	if problems[0].Text != "d1, d2, d3: loss" {
+	if problems[0].Text != "d1, d2, d3: loss" || !strings.Contains(problems[0].Todo, "share") {
 		t.Errorf("got %+v", problems)
 	}
 	for _, p := range problems {
-		if strings.Contains(p.Text, "may be down") {
-			t.Error(p.Text)
+		if strings.Contains(p.Text, "may be down") || strings.Contains(p.Todo, "clusterd") {
+			t.Error(p.Text, p.Todo)
+		}
+	}
+}
+
+// The failed probes of a lossy backup are not shown, so the owner's remark about them is not either.
+func TestClientsDisputeOnlyShownProbes(t *testing.T) {
+	for _, lossy := range []bool{false, true} {
+		reports, err := apitest.Reports(`node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+wrong d2 path.probe 10.0.0.100:80 text=fail
+`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reports[0].Status.Conditions = []node.Condition{{Kind: node.EventPathProbe, Subject: "10.0.0.100:80",
+			Case: fitness.ClientsConnect, Remark: true, Text: "clients connect"}}
+		if lossy {
+			reports[1].Status.Conditions = append(reports[1].Status.Conditions,
+				node.Condition{Kind: node.EventPathFinding, Case: fitness.Loss, Text: "loss"})
+		}
+		problems := fmt.Sprint(health.Merge("d1", reports, apitest.Now).Problems)
+		if strings.Contains(problems, "clients connect") == lossy {
+			t.Errorf("lossy: %t: %s", lossy, problems)
 		}
 	}
 }

@@ -68,6 +68,9 @@ func (s *Status) mergeQuorum(reports []Report) {
 			// this director can do neither, and the others tell it nothing
 			todo, goesOn = s.ownRemedy(reports), ""
 		}
+		if s.lossExplainsSilence(reports) {
+			todo = "repair the packet loss first"
+		}
 	case len(failed) > 0:
 		todo = "fix the store on " + strings.Join(failed, ", ")
 	}

@@ -37,7 +37,7 @@ func (s *Status) unreachable(r Report, reports []Report) Problem {
 		p.Cause.Reasons = []problem.Reason{problem.HostDown, problem.LinkDown, problem.Partition, problem.Stalled,
 			problem.Firewall}
 	}
-	if r.Shut(reports) && r.Reached == "" && !s.alone(reports) {
+	if cutOff := r.Shut(reports) && r.Reached == ""; cutOff && !s.alone(reports) && s.lossyEnd(r, reports) == "" {
 		p.Verdict = Critical
 	}
 	return p
