@@ -53,6 +53,9 @@ type Baseline struct {
 	Answers    bool       `json:"answers,omitempty"`
 	AnswersAll bool       `json:"answers_all,omitempty"` // it does not limit its replies
 	Size       int        `json:"size,omitempty"`        // of a large ping that passes
+	// ForOwners is set by the receiver instead of Static if takeovers may change routes. A backup may then lack the
+	// route, but an owner whose scripts have had their time may not.
+	ForOwners bool `json:"-"`
 }
 
 // Gateway follows the default route of one address family. It reports only what has worked on this host before, or
@@ -225,6 +228,8 @@ func (g *Gateway) learnRoute(now time.Duration, o Observation) {
 		g.always = g.always || g.settled && !g.holds || g.peer.Static
 	case lost && g.known == (Route{}) && g.peer.Static:
 		g.known, g.always, g.adopted = Route{g.peerDev, g.peer.Gateway}, true, true
+	case lost && g.known == (Route{}) && g.peer.ForOwners && g.holds && now >= g.settleAt:
+		g.known, g.settled, g.adopted = Route{g.peerDev, g.peer.Gateway}, true, true
 	}
 }
 

@@ -13,7 +13,7 @@ var uplink = Route{"eth0", netip.MustParseAddr("192.0.2.1")}
 // watch plays one observation per character: '.' is answered and 'x' is not, '-' has no route and 'd' no link either,
 // 'o' has another gateway and 'u' an unrelated one. With 'M' and 'B' the host gets and loses its VIPs, and with '~'
 // a minute passes. 'w' has a gateway that cannot be resolved, and 'c' no reply but a client. From 'P' to 'p', another
-// director has the route.
+// director has the route; likewise from 'S', but notify scripts may change routes.
 func watch(steps string) (g Gateway) {
 	var now time.Duration
 	for k, step := range steps {
@@ -22,6 +22,8 @@ func watch(steps string) (g Gateway) {
 			g.Hold(now, step == 'M', k == 0)
 		case 'P':
 			g.Expect("eth0", Baseline{Gateway: uplink.Gateway, Static: true, Answers: true})
+		case 'S':
+			g.Expect("eth0", Baseline{Gateway: uplink.Gateway, ForOwners: true, Answers: true})
 		case 'p':
 			g.Expect("", Baseline{})
 		case '~':
@@ -42,6 +44,11 @@ func TestGatewayFaults(t *testing.T) {
 		fault       bool
 	}{
 		{"a lost route", "B.M.----", true},
+		{"an owner with scripts, upgraded without its route", "MS----", true},
+		{"a new owner with scripts", "BSM------", false},
+		{"that owner a minute later", "BSM--~----", true},
+		{"a backup with scripts", "BS~------", false},
+		{"that owner once it is a backup", "MS----B~----", false},
 		{"a network restart", "B.---.---", false},
 		{"a restored route", "B.----.", false},
 		{"a host without a route", "B--------", false},
