@@ -198,17 +198,21 @@ func TestChecksOfTheCloud(t *testing.T) {
 // quiet is a worker that handles messages and performs no actions.
 type quiet struct{ *worker }
 
-func (quiet) Act(node.Action) {}
-func (quiet) AfterStep()      {}
+func (quiet) Act(node.Action)          {}
+func (quiet) AfterStep()               {}
+func (quiet) Configure(*config.Config) {}
 
 func FuzzClusterWorker(f *testing.F) {
 	workertest.FuzzMessages(f, func(env workertest.Env) (workertest.Loop, func()) {
 		w := newWorker(Config{Config: loop.Config{Name: "checker", Node: "lb1", Log: env.Log, Conn: env.Conn,
 			Generations: env.Generations, Parse: env.Parse,
+			Load:     func() (*config.Config, int64, error) { return env.Config, 0, nil },
 			OpenIPVS: (&workertest.Table{Memory: ipvstest.New(nil)}).Open}})
 		w.loop = loop.New(w.cfg.Config, w.machine, quiet{w})
 		w.openKernel()
-		w.loop.Step(node.Configure{Config: env.Config})
+		if err := w.loop.Begin(); err != nil {
+			panic(err) // Load does not fail
+		}
 		w.loop.Step(node.Members{Self: "a", Names: []string{"a", "b", "c"}})
 		return w.loop, func() {
 			w.machine.Step(clock.Instant()+time.Minute, node.Tick{})

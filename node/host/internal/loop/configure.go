@@ -16,9 +16,9 @@ import (
 // Current returns the running configuration, or nil before the first one.
 func (l *Loop) Current() *config.Config { return l.current }
 
-// begin applies the initial configuration. Without a usable one, a cluster member waits for the next
+// Begin applies the initial configuration. Without a usable one, a cluster member waits for the next
 // generation and a standalone worker fails.
-func (l *Loop) begin() error {
+func (l *Loop) Begin() error {
 	cfg, gen, err := l.cfg.Load()
 	if cfg != nil {
 		l.namespace, l.ipvsNamespace = cfg.Global.NetNamespace.V, cfg.Global.NetNamespaceIPVS

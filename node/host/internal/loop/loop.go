@@ -237,7 +237,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	if died {
 		l.report.Event(death)
 	}
-	if err := l.begin(); err != nil {
+	if err := l.Begin(); err != nil {
 		close(l.ended)
 		return err
 	}

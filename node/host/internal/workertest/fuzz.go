@@ -39,6 +39,7 @@ func FuzzMessages(f *testing.F, start func(Env) (l Loop, stop func())) {
 	for _, text := range []string{"", `{"kind":"ask"}`, `{"kind":"ask","question":{"id":1}}`,
 		`{"kind":"ask","question":{"ping":{}}}`, `{"kind":"ask","question":{"services":{"match":"**"}}}`,
 		`{"kind":"ask","question":{"conns":{"most":-1}}}`, `{"kind":"ask","question":{"networks":"/"}}`,
+		`{"kind":"ask","question":{"conns":{}}}`,
 		`{"kind":"members","members":["a","a","a",""],"member":"a"}`, `{"kind":"apply","generation":-1}`,
 		`{"kind":"state","member":"b","topic":"checks/0","data":"AQEB"}`, `{"kind":"stage","generation":1}`,
 		`{"kind":"flows","flows":{"took":7,"inject":{"Entries":"AAAA","Count":-1}}}`} {
@@ -86,7 +87,7 @@ func FuzzMessages(f *testing.F, start func(Env) (l Loop, stop func())) {
 				t.Fatalf("after %q nothing is heard: %v", message, err)
 			}
 			last = m.Kind == supervisor.KindHello
-			if q := m.Question; q != nil && q.Ping != nil && q.Check() == nil {
+			if q := m.Question; q != nil && (q.Ping != nil || len(q.Tests) > 0) && q.Check() == nil {
 				continue // never ping an arbitrary address
 			}
 			l.Receive(m)
