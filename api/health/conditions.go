@@ -145,7 +145,9 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			f := finding{Condition: c, known: r.Member.Name == s.From, peer: name}
 			if name != "" && slices.Contains(elsewhere, c.Kind) {
 				f.Text = named(c, name)
-				if c.Kind == node.EventVRRPClaimed && c.Addr.IsValid() {
+				if c.Kind == node.EventVRRPClaimed && r.reportsLoss() { // the other one has missed its adverts
+					f.Todo, f.known, f.Critical = repairLoss, true, false
+				} else if c.Kind == node.EventVRRPClaimed && c.Addr.IsValid() {
 					f.Todo, f.known = takeAway(name, c.Addr, reports), true
 					f.remedies = []Remedy{{On: name, Command: []string{"ip", "addr", "flush", "to", c.Addr.String()}}}
 				}

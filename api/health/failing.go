@@ -23,6 +23,15 @@ func (r Report) hasBadLink() bool {
 		func(c node.Condition) bool { return c.Kind == node.EventPathFinding && fitness.OfLink(string(c.Case)) })
 }
 
+// repairLoss replaces the remedies for symptoms of packet loss. Those would stop or restart sound daemons.
+const repairLoss = "repair the packet loss first"
+
+// reportsLoss reports whether a director has answered, and has a finding of packet loss.
+func (r Report) reportsLoss() bool {
+	return r.Status != nil && slices.ContainsFunc(r.Status.Conditions,
+		func(c node.Condition) bool { return c.Kind == node.EventPathFinding && c.Case == fitness.Loss })
+}
+
 // losesPackets reports whether a member's silence can be due to the packet loss that it has announced.
 func (r Report) losesPackets() bool {
 	return r.Loss != nil && !r.Denied && r.Failure != problem.NotListening
@@ -33,9 +42,8 @@ func (s *Status) lossyEnd(r Report, reports []Report) string {
 	if r.losesPackets() {
 		return r.Member.Name
 	}
-	isLoss := func(c node.Condition) bool { return c.Kind == node.EventPathFinding && c.Case == fitness.Loss }
 	for _, own := range reports {
-		if own.Member.Name == s.From && own.Status != nil && slices.ContainsFunc(own.Status.Conditions, isLoss) {
+		if own.Member.Name == s.From && own.reportsLoss() {
 			return s.From
 		}
 	}
@@ -76,7 +84,8 @@ func (s *Status) isOwnLoss(p Problem) bool {
 func (s *Status) consequencesOf(p Problem) []Code {
 	codes := problem.Lookup(p.Code).Explains
 	if s.isOwnLoss(p) {
-		return slices.Concat(codes, []Code{problem.Unreachable, problem.Unreached, problem.NoQuorum, Code(node.EventVRRPDeaf)})
+		return slices.Concat(codes, []Code{problem.Unreachable, problem.Unreached, problem.NoQuorum,
+			Code(node.EventVRRPDeaf), Code(node.EventVRRPClaimed)})
 	}
 	return codes
 }

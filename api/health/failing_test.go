@@ -2,6 +2,8 @@ package health_test
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -116,5 +118,24 @@ wrong d2 path.probe 10.0.0.100:80 text=fail
 		if strings.Contains(problems, "clients connect") == lossy {
 			t.Errorf("lossy: %t: %s", lossy, problems)
 		}
+	}
+}
+
+// A backup that misses a lossy owner's adverts claims the VIP for moments. Stopping it would only cost the quorum.
+func TestClaimFollowsFromLoss(t *testing.T) {
+	reports, err := apitest.Reports(`node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reports[0].Status.Conditions = []node.Condition{{Kind: node.EventPathFinding, Case: fitness.Loss, Text: "loss"},
+		{Kind: node.EventVRRPClaimed, Subject: "VI_1", Peer: "10.0.0.2", Addr: netip.MustParseAddr("10.0.0.100"),
+			Critical: true, Text: "10.0.0.2 answers for 10.0.0.100"}}
+	reports[1].Status, reports[1].Err = nil, "no answer"
+	problems := health.Merge("d1", reports, apitest.Now).Problems
+	at := slices.IndexFunc(problems, func(p health.Problem) bool { return p.Kind == node.EventVRRPClaimed })
+	if at < 0 || problems[at].ExplainedBy != "path.finding" || problems[at].Todo != "repair the packet loss first" {
+		t.Errorf("got %+v", problems)
 	}
 }

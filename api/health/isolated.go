@@ -15,7 +15,7 @@ import (
 // mergeShut tells the same of the member that was asked: it cannot know whether the others are
 // dead, or whether it is deaf itself.
 func (s *Status) mergeShut(reports []Report) {
-	if !s.alone(reports) {
+	if !s.alone(reports) || s.lossExplainsSilence(reports) {
 		return
 	}
 	var owns []string

@@ -69,7 +69,7 @@ func (s *Status) mergeQuorum(reports []Report) {
 			todo, goesOn = s.ownRemedy(reports), ""
 		}
 		if s.lossExplainsSilence(reports) {
-			todo = "repair the packet loss first"
+			todo = repairLoss
 		}
 	case len(failed) > 0:
 		todo = "fix the store on " + strings.Join(failed, ", ")
