@@ -58,13 +58,14 @@ func (s *graySite) playFault(f grayFault) {
 	f.set(s, "d1", true)
 	began := time.Now()
 	s.Logf("%s: the client is served again after %v", f.name, s.servedWithin(f.limit, began))
-	to := "d2"
-	if f.hidden { // the backup whose probe comes first
+	to, lossy := "d2", f.name == lossyPort.name
+	if f.hidden || lossy { // the backup whose probe comes first, or that the owner's reports reach first
 		to = s.owned(f.limit, "", vip, s.directors[1:]...)
+	}
+	if f.hidden {
 		s.staysServed(20 * time.Second) // the port also drops the old owner's probes
 	}
 	s.owned(f.limit, to, vip, s.directors...)
-	lossy := f.name == lossyPort.name
 	for _, d := range s.directors {
 		if lossy && d == "d1" { // it may not hear the others
 			s.comesToPrint(20*time.Second, d, "status", "DEGRADED: d1: "+f.named)
