@@ -87,6 +87,9 @@ func (s *Status) consequencesOf(p Problem) []Code {
 		return slices.Concat(codes, []Code{problem.Unreachable, problem.Unreached, problem.NoQuorum,
 			Code(node.EventVRRPDeaf), Code(node.EventVRRPClaimed)})
 	}
+	if p.Kind == node.EventPathFinding && p.Case == fitness.Loss {
+		return slices.Concat(codes, []Code{problem.Unreachable})
+	}
 	return codes
 }
 

@@ -139,3 +139,17 @@ node d2 committed=3 saved=3 vrrp=3 checker=3
 		t.Errorf("got %+v", problems)
 	}
 }
+
+func TestAnnouncedLossExplainsSilence(t *testing.T) {
+	reports, err := apitest.Reports(`node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reports[1].Status, reports[1].Err = nil, "no answer"
+	reports[1].Loss = &node.Condition{Kind: node.EventPathFinding, Case: fitness.Loss, Text: "loss"}
+	if problems := health.Merge("d1", reports, apitest.Now).Problems; problems[0].Text != "d2: loss" {
+		t.Errorf("got %+v", problems)
+	}
+}

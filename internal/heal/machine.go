@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/internal/fitness"
 	"quorate/internal/forecast"
 	"quorate/node"
 	"quorate/node/directors"
@@ -46,6 +47,7 @@ type unit struct {
 	instances   []node.InstanceStatus // on this director
 	seen        bool                  // by an earlier Look
 	unfitAt     time.Duration         // when this director last had a finding about its host, or 0
+	wasSynced   bool                  // its connections have been confirmed since then, and since its last FAULT
 	contrast    selfTest              // for the owner's fault
 	confirmedAt time.Duration         // when the evidence and that test last became enough, or 0
 	clients     selfTest              // on the owner
@@ -165,6 +167,8 @@ func (m *Machine) lookAt(u *unit) {
 	if impaired {
 		u.unfitAt = m.now
 	}
+	confirmed := u.instances[0].Fitness.Sync == fitness.Confirmed
+	u.wasSynced = (u.wasSynced || confirmed) && !impaired && !u.isIn(vrrp.Fault)
 	order, automatic := m.orderFor(u)
 	if automatic {
 		m.noteMove(u, order)

@@ -67,24 +67,27 @@ func (m *Machine) mayReplace(u *unit, owner Heard) bool {
 	if ordered || !forecast.Yields(*theirs) || owner.Local || m.own.Local {
 		return false
 	}
-	return isSuccessor(m.own, owner, u.name()) && (u.unfitAt == 0 || m.now-u.unfitAt >= recoveredFor)
+	return isSuccessor(m.own, owner, u.name(), u.wasSynced) && (u.unfitAt == 0 || m.now-u.unfitAt >= recoveredFor)
 }
 
 // isSuccessor reports whether a backup has no fault of its host or checks, and would serve as well as the owner.
-func isSuccessor(backup, owner Heard, instance string) bool {
+// An owner that loses packets cannot keep its connections confirmed, so then it is enough that they were.
+func isSuccessor(backup, owner Heard, instance string, wasSynced bool) bool {
 	in := backup.status().Instance(instance)
 	if in.Fitness == nil || in.Order != nil && in.Order.Drains() {
 		return false
 	}
-	return in.Fitness.Host.Len() == 0 && in.Fitness.Check == "" &&
-		forecast.Fitness(backup.status(), owner.status(), instance).Verdict == fitness.Fit
+	answer := forecast.Fitness(backup.status(), owner.status(), instance)
+	lossy := slices.Contains(owner.status().Instance(instance).Fitness.Host.List, fitness.Loss)
+	excused := lossy && wasSynced && answer.Reason == fitness.SyncUnconfirmed
+	return in.Fitness.Host.Len() == 0 && in.Fitness.Check == "" && (answer.Verdict == fitness.Fit || excused)
 }
 
 // turn returns how many backups come before this director.
 func (m *Machine) turn(u *unit, owner Heard) int {
 	var backups []forecast.Director
 	for _, h := range m.witnesses(u) {
-		if isSuccessor(h, owner, u.name()) {
+		if isSuccessor(h, owner, u.name(), true) {
 			backups = append(backups, h.status())
 		}
 	}
