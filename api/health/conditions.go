@@ -171,7 +171,8 @@ func (s *Status) findings(reports []Report) (all []finding) {
 // addFinding adds a director's finding, or adds the director to one in the same words.
 func addFinding(all []finding, f finding, director string) []finding {
 	at := slices.IndexFunc(all, func(o finding) bool {
-		return o.Kind == f.Kind && o.Subject == f.Subject && o.Case == f.Case && o.Text == f.Text && o.Todo == f.Todo
+		sameFault := o.Kind == f.Kind && o.Subject == f.Subject && o.Case == f.Case
+		return sameFault && o.Text == f.Text && o.Todo == f.Todo
 	})
 	if at < 0 {
 		at, all = len(all), append(all, f)

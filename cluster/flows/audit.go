@@ -242,7 +242,8 @@ func (r *Relay) countRow(e connsync.Entry) {
 	if c.all[kind]++; !sure {
 		c.marked[kind]++
 	}
-	if !sure || e.Opens() || e.Timeout() <= expiresSoon || !c.Counts(server.Port()) || r.isDisputed(e) {
+	fleeting := e.Opens() || e.Timeout() <= expiresSoon
+	if !sure || fleeting || !c.Counts(server.Port()) || r.isDisputed(e) {
 		return
 	}
 	switch a := r.find(vip); {

@@ -220,15 +220,16 @@ func (g *Gateway) learnRoute(now time.Duration, o Observation) {
 	if o.Unrelated || mayBeScript || !lost && o.Route != g.known {
 		g.forget()
 	}
+	neverHad, settledOwner := g.known == (Route{}), g.holds && now >= g.settleAt
 	switch {
 	case o.Unrelated:
 	case !lost:
 		g.known, g.adopted = o.Route, false
 		g.settled = g.settled || now >= g.settleAt || g.peer.Static // with a static peer, no script changes the routes
 		g.always = g.always || g.settled && !g.holds || g.peer.Static
-	case lost && g.known == (Route{}) && g.peer.Static:
+	case neverHad && g.peer.Static:
 		g.known, g.always, g.adopted = Route{g.peerDev, g.peer.Gateway}, true, true
-	case lost && g.known == (Route{}) && g.peer.ForOwners && g.holds && now >= g.settleAt:
+	case neverHad && g.peer.ForOwners && settledOwner:
 		g.known, g.settled, g.adopted = Route{g.peerDev, g.peer.Gateway}, true, true
 	}
 }
