@@ -29,6 +29,9 @@ type Limits struct {
 	// Resign makes a MASTER send priority 0 but keep the VIPs until it hears a successor. The caller
 	// also lowers the priority, so that every other router wins.
 	Resign string
+	// ResignOften repeats that priority 0 so often that a router which does not preempt takes over as soon as one
+	// that does.
+	ResignOften bool
 	// YieldAfterStall makes a MASTER that wakes from a stall yield to any successor, which then keeps
 	// the connections that it accepted. Otherwise priorities decide, as in keepalived.
 	YieldAfterStall bool
@@ -99,6 +102,7 @@ func (i *Instance) constrain(c Constrain) {
 	i.limits.YieldAfterStall = c.Limits.YieldAfterStall
 	i.setNoPreempt(c.Limits.NoPreempt)
 	i.setForbid(c.Limits)
+	i.limits.ResignOften = c.Limits.ResignOften
 	i.setResign(c.Limits.Resign)
 	if c.Directive != nil {
 		c.Directive.apply(i)

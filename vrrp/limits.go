@@ -84,8 +84,8 @@ func (i *Instance) Waits() string {
 }
 
 // resignAgain is the number of adverts after which a resigning MASTER repeats priority 0. A router
-// that does not preempt may have started meanwhile.
-const resignAgain = 10
+// that does not preempt may have started meanwhile. resignOften is for Limits.ResignOften.
+const resignAgain, resignOften = 10, 2
 
 func (i *Instance) setResign(why string) {
 	began := i.limits.Resign == "" && why != ""
@@ -104,8 +104,12 @@ func (i *Instance) resign() {
 }
 
 func (i *Instance) armResign() {
+	pause := resignAgain * i.cfg.AdvertInt
+	if i.limits.ResignOften {
+		pause = resignOften * i.cfg.AdvertInt
+	}
 	if i.limits.Resign != "" {
-		i.active.resignAt.set(i.now + resignAgain*i.cfg.AdvertInt)
+		i.active.resignAt.set(i.now + pause)
 	}
 }
 

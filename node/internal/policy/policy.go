@@ -36,6 +36,7 @@ func Decide(in *Input) Decision {
 		// Only another primary can be BACKUP. It must win even if it may not preempt.
 		limits.Resign = in.Unconfirmed
 	}
+	limits.ResignOften = in.Unconfirmed != "" // once another host is promoted, writes to this one are lost
 	// With automatic fast takeover a successor is likely after a stall, and it has the newer connections.
 	limits.YieldAfterStall = in.Settings.Auto && in.Settings.DeadInterval > 0
 
