@@ -28,6 +28,9 @@ type loss struct {
 // NoteLoss records a member's finding that its link loses packets. The member may be this one.
 func (f *Members) NoteLoss(id uint64, finding node.Condition) {
 	f.losses.Store(id, loss{time.Now(), finding})
+	if f.Streams != nil {
+		f.Streams.Compress()
+	}
 }
 
 // IsLossy reports whether a member has had that finding recently.

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -31,6 +30,8 @@ const (
 	kindQuestion           // a piece of one
 	kindAnswer             // a piece of one
 	kindCancel             // nobody waits for the answer any more
+	kindInflates           // the sender understands kindDeflate
+	kindDeflate            // the next frames are in a DEFLATE stream (RFC 1951), until its final block
 )
 
 // frame is what one holds; each kind has its own fields.
@@ -61,7 +62,7 @@ func check(topic string, data []byte) error {
 	return nil
 }
 
-func writeFrame(w *bufio.Writer, f frame) error {
+func writeFrame(w io.Writer, f frame) error {
 	var head []byte
 	switch f.kind {
 	case kindState:

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorate/cluster"
@@ -44,6 +45,8 @@ type Streams struct {
 	ctx  context.Context
 	stop context.CancelFunc
 	wg   sync.WaitGroup
+
+	compressUntil atomic.Pointer[time.Time]
 
 	mu    sync.Mutex
 	peers map[uint64]*peer
@@ -203,7 +206,7 @@ func (s *Streams) serve(p *peer, conn net.Conn) error {
 	s.log.Debug("opened a stream connection to a member", "member", p.Name)
 	written := make(chan error, 1)
 	go func() {
-		written <- l.write(s.cfg.Answer != nil)
+		written <- l.write(s.cfg.Answer != nil, s.compresses)
 		_ = conn.Close() // ends reading
 	}()
 	err := s.read(p.Member, l)
@@ -222,13 +225,13 @@ func (s *Streams) serve(p *peer, conn net.Conn) error {
 }
 
 func (s *Streams) read(from cluster.Member, l *line) error {
-	r := bufio.NewReader(l.conn)
+	in := decoder{plain: bufio.NewReader(l.conn)}
 	var rate pace
 	for {
 		if err := l.conn.SetReadDeadline(time.Now().Add(idleTimeout)); err != nil {
 			return err
 		}
-		f, err := readFrame(r)
+		f, err := in.read()
 		if err != nil {
 			return err
 		}
@@ -237,6 +240,8 @@ func (s *Streams) read(from cluster.Member, l *line) error {
 			s.cfg.Heard(from, f.topic, f.data)
 		case kindHello:
 			l.talk.canAnswer()
+		case kindInflates:
+			l.inflates.Store(true)
 		case kindQuestion, kindAnswer, kindCancel:
 			if s.cfg.Answer == nil {
 				break
@@ -259,6 +264,8 @@ type line struct {
 	conn net.Conn
 	kick chan struct{}
 	done chan struct{}
+
+	inflates atomic.Bool // the member has sent kindInflates
 
 	mu      sync.Mutex
 	waiting map[string][]byte // by topic
@@ -310,13 +317,14 @@ func (l *line) next() (f frame, ok bool) {
 }
 
 // write sends what waits, and a ping when nothing does for a while.
-func (l *line) write(answers bool) error {
-	w := bufio.NewWriter(l.conn)
+func (l *line) write(answers bool, compresses func() bool) error {
+	out := encoder{plain: bufio.NewWriter(l.conn)}
 	send := func(f frame) error {
-		return errors.Join(l.conn.SetWriteDeadline(time.Now().Add(writeTimeout)), writeFrame(w, f))
+		return errors.Join(l.conn.SetWriteDeadline(time.Now().Add(writeTimeout)),
+			out.write(f, l.inflates.Load() && compresses()))
 	}
 	if answers {
-		if err := errors.Join(send(frame{kind: kindHello}), w.Flush()); err != nil {
+		if err := errors.Join(send(frame{kind: kindHello}), send(frame{kind: kindInflates}), out.flush()); err != nil {
 			return err
 		}
 	}
@@ -338,7 +346,7 @@ func (l *line) write(answers bool) error {
 				}
 			}
 		}
-		if err := w.Flush(); err != nil {
+		if err := out.flush(); err != nil {
 			return err
 		}
 	}

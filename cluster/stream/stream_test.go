@@ -269,11 +269,16 @@ func FuzzFrame(f *testing.F) {
 		}
 	}
 	_ = w.Flush()
+	f.Add(bytes.Clone(b.Bytes()))
+	mixed, state := encoder{plain: w}, frame{kind: kindState, topic: "alarm"}
+	if err := errors.Join(mixed.write(state, true), mixed.write(state, false), mixed.flush()); err != nil {
+		f.Fatal(err)
+	}
 	f.Add(b.Bytes())
 	f.Fuzz(func(t *testing.T, in []byte) {
-		r := bytes.NewReader(in)
+		r := decoder{plain: bufio.NewReader(bytes.NewReader(in))}
 		for {
-			fr, err := readFrame(r)
+			fr, err := r.read()
 			if err != nil {
 				return
 			}

@@ -130,6 +130,7 @@ func (s *Service) act(ctx context.Context, wg *sync.WaitGroup, a heal.Action) {
 	log := s.cfg.Self.Log
 	switch a := a.(type) {
 	case heal.Ask:
+		s.cfg.Peers.Fleet.Streams.Compress() // the others ask too
 		for _, m := range s.others() {
 			if _, open := s.asking.LoadOrStore(m.Name, true); !open {
 				wg.Go(func() { s.ask(ctx, m) })
