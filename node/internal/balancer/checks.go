@@ -13,7 +13,8 @@ import (
 
 // checks schedules the health checks and passes their verdicts to the pools.
 type checks struct {
-	scriptsStopped bool // see event.Suspended
+	reach          map[*service]bool // see watchReach
+	scriptsStopped bool              // see event.Suspended
 
 	out      *outbox
 	pools    *pools
@@ -224,7 +225,7 @@ func (cs *checks) suspends(c *check) bool {
 // updatePause pauses a check while its service is suspended or enough peers run it, and resumes it
 // afterwards. It reports whether it did either.
 func (cs *checks) updatePause(c *check) bool {
-	pause := !c.cfg.Told() && (cs.suspends(c) || c.shared != nil && !c.shared.panel.Probes())
+	pause := !c.cfg.Told() && (cs.suspends(c) || c.leftToPeers())
 	if pause == c.paused {
 		return false
 	}

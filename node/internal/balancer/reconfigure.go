@@ -49,6 +49,7 @@ func (s *Services) configure(ev event.Configure) {
 		s.checks.peers.wantJudges = cfg.Global.SharedChecks.V
 		s.tracking.configure(cfg, s.services)
 		s.routing.configure(cfg, s.services)
+		s.checks.watchReach(&s.tracking, &s.routing)
 	}
 	s.connSync.configure(cfg)
 	s.survey.configure(cfg)

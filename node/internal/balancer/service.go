@@ -37,6 +37,7 @@ type service struct {
 	shadowed  bool // an earlier virtual_server has some of its addresses
 	suspended bool // ha_suspend, and the VIP is elsewhere
 	left      bool // keepalived maintains it; see joined
+	checksAll bool // see checks.coverReach
 	changed   bool // listed in pools.changed
 	timed     bool // listed in pools.timed
 	unordered bool // due for an OrderDestinations

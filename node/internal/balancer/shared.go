@@ -91,6 +91,42 @@ func (c *check) unshare(now time.Duration) {
 	c.shared = nil
 }
 
+// leftToPeers reports whether enough other directors run the check, and this one needs no result of its own.
+func (c *check) leftToPeers() bool {
+	return c.shared != nil && !c.shared.panel.Probes() && !c.service.checksAll
+}
+
+// watchReach takes the services whose reachability from this director decides its priority or its routes.
+func (cs *checks) watchReach(t *tracking, r *routing) {
+	for v := range cs.reach {
+		v.checksAll = false
+	}
+	cs.reach = map[*service]bool{}
+	for _, v := range slices.Concat(t.services...) {
+		cs.reach[v] = true
+	}
+	for _, vip := range r.vips {
+		for _, v := range vip.services {
+			cs.reach[v] = true
+		}
+	}
+	cs.coverReach()
+}
+
+// coverReach makes this director run all checks of such a service while its own share is empty or fails. The other
+// directors' votes do not show whether it can reach a real server. Its further results do not count as votes.
+func (cs *checks) coverReach() {
+	for v := range cs.reach {
+		v.checksAll = true
+		for c := range checksOf(v) {
+			if sh := c.shared; sh != nil && sh.panel.Probes() && (!sh.voted || sh.own.Up) {
+				v.checksAll = false
+				break
+			}
+		}
+	}
+}
+
 // vote passes this director's result to the panel. A director that cannot run the check abstains.
 func (cs *checks) vote(c *check) {
 	sh, self := c.shared, cs.peers.members.Self
@@ -227,6 +263,7 @@ func (cs *checks) publish() {
 	if beat {
 		p.beatAt = now + p.beat
 		alive := p.alive(now)
+		cs.coverReach()
 		for _, c := range p.checks {
 			c.shared.panel.Step(now, alive)
 			cs.settlePanel(c)
