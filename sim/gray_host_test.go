@@ -272,7 +272,9 @@ func (h *grayHost) test(list []fitness.Test) {
 			switch {
 			case h.finding.Kind != "" || t.Service().IsValid() && !serves:
 				v = fitness.Unfit
-			case o != nil && (reached || !t.Peer.IsValid()):
+			case o == nil:
+				v = fitness.Untested
+			case reached || !t.Peer.IsValid():
 				v = h.gateway.Judge(t.Finding, *o)
 			}
 			verdicts = append(verdicts, v)

@@ -22,6 +22,11 @@ func OfLink(name string) bool {
 // BadLink reports whether the director has such a fault. It is then no witness against others. f may be nil.
 func (f *Facts) BadLink() bool { return f != nil && slices.ContainsFunc(f.Host.List, OfLink) }
 
+// MayLosePackets reports whether a director has found or suspects packet loss on its link. f may be nil.
+func MayLosePackets(f *Facts) bool {
+	return f != nil && (f.Suspect == Loss || slices.Contains(f.Host.List, Loss))
+}
+
 // Probe is what a director knows from its test connections to a service on a VIP.
 type Probe struct {
 	Service netip.AddrPort `json:"service"`
@@ -60,7 +65,10 @@ type Test struct {
 	Clients bool `json:"clients,omitempty"`
 }
 
-// ClientsConnect is the case of the remark that one does.
+// Untested answers a Test that could not be completed, for example after a stall. It says nothing about the host.
+const Untested Verdict = "untested"
+
+// ClientsConnect is the case of the remark that a real client connects.
 const ClientsConnect = "clients-connect"
 
 // Service returns the service that the finding names, or the zero value.

@@ -50,6 +50,7 @@ type unit struct {
 	wasSynced   bool                  // its connections have been confirmed since then, and since its last FAULT
 	contrast    selfTest              // for the owner's fault
 	confirmedAt time.Duration         // when the evidence and that test last became enough, or 0
+	lossUntil   time.Duration         // see awaitLossyOwner
 	clients     selfTest              // on the owner
 	pause       pause
 	moved       aftermath

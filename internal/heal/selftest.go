@@ -33,7 +33,8 @@ type selfTest struct {
 	passes    int           // in a row
 	provenAt  time.Duration // when they became proof
 	passedAt  time.Duration
-	startedAt time.Duration // of the last result
+	startedAt time.Duration // of the last pass
+	sightedAt time.Duration // see contrasts
 	failed    bool          // it was Unfit at some time
 	pause     time.Duration
 	dueAt     time.Duration
@@ -48,12 +49,23 @@ func (s *selfTest) proves(now time.Duration) bool {
 }
 
 // contrasts reports whether a fault that another director had at an instant was not this director's too. Lost pings
-// can also be the start of an outage that all share, so for them the proof must hold afterwards as well.
+// can also be the start of an outage that all share, so for them the proof must hold afterwards as well. The instant
+// is kept for that, because on a slow host each test can end after a newer one was reported.
 func (s *selfTest) contrasts(now, seenAt time.Duration) bool {
-	return s.proves(now) && seenAt > s.provenAt && (s.test.Finding != fitness.Loss || s.startedAt > seenAt)
+	if !s.proves(now) || seenAt <= s.provenAt {
+		return false
+	}
+	if s.sightedAt <= s.provenAt || now-s.sightedAt >= evidenceLife {
+		s.sightedAt = seenAt
+	}
+	return s.test.Finding != fitness.Loss || s.startedAt > s.sightedAt
 }
 
-func (s *selfTest) record(now time.Duration, v fitness.Verdict) {
+func (s *selfTest) record(now, startedAt time.Duration, v fitness.Verdict) {
+	if v == fitness.Untested { // proofLife limits the gap between two passes
+		s.dueAt = now + testAgain/2
+		return
+	}
 	if v != fitness.Fit {
 		s.passes, s.failed = 0, s.failed || v == fitness.Unfit
 		s.pause = min(max(2*s.pause, testAgain), testAtLeast)
@@ -66,6 +78,7 @@ func (s *selfTest) record(now time.Duration, v fitness.Verdict) {
 		s.passes = 0
 	}
 	s.passes, s.passedAt, s.pause, s.dueAt = s.passes+1, now, 0, now+proofEvery
+	s.startedAt = startedAt
 	need := passesNeeded(s.test)
 	if s.passes == need {
 		s.provenAt = now
@@ -117,8 +130,7 @@ func (q *testQueue) record(now time.Duration, verdicts []fitness.Verdict) {
 			v = verdicts[k]
 		}
 		if t.queuedAs == t.serial {
-			t.startedAt = t.at
-			t.record(now, v)
+			t.record(now, t.at, v)
 		}
 	}
 	q.running = nil

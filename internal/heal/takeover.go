@@ -18,6 +18,8 @@ const (
 	recoveredFor = 15 * time.Second
 	// turnEvery is how much longer a backup waits for each one that a drain would choose before it.
 	turnEvery = 2500 * time.Millisecond
+	// lossPatience is for how long after its last report a backup waits for an owner that loses packets.
+	lossPatience = time.Minute
 )
 
 // takeOver moves a unit to this director if the evidence allows it. replaced says that the cluster has moved it away
@@ -25,7 +27,7 @@ const (
 func (m *Machine) takeOver(u *unit, replaced bool) (testing bool) {
 	owner, known := m.owner(u)
 	if !known {
-		return false
+		return m.awaitLossyOwner(u)
 	}
 	e := hostEvidence(u, owner)
 	if e.finding == "" {
@@ -49,6 +51,10 @@ func (m *Machine) takeOver(u *unit, replaced bool) (testing bool) {
 		return false
 	}
 	m.want(&u.contrast, u, fitness.Test{Finding: e.finding, Peer: e.peer})
+	if e.finding == fitness.Loss {
+		u.lossUntil = owner.AskedAt + lossPatience
+		m.alarm() // the owner's next alarms may not arrive
+	}
 	confirmed := u.contrast.contrasts(m.now, e.seenAt) || u.confirmedAt != 0 && u.contrast.proves(m.now)
 	if !confirmed || m.now-e.seenAt >= evidenceLife {
 		u.confirmedAt = 0
@@ -57,6 +63,18 @@ func (m *Machine) takeOver(u *unit, replaced bool) (testing bool) {
 	if u.confirmedAt = cmp.Or(u.confirmedAt, m.now); m.now >= u.confirmedAt+time.Duration(m.turn(u, owner))*turnEvery {
 		m.orders, m.changed = orders, true
 	}
+	return true
+}
+
+// awaitLossyOwner keeps asking and testing while the reports of an owner that loses packets do not arrive. The next
+// report is then enough for a move.
+func (m *Machine) awaitLossyOwner(u *unit) (testing bool) {
+	if u.contrast.test.Finding != fitness.Loss || m.now >= u.lossUntil {
+		return false
+	}
+	u.confirmedAt = 0
+	m.alarm()
+	m.want(&u.contrast, u, fitness.Test{Finding: fitness.Loss})
 	return true
 }
 
@@ -78,7 +96,7 @@ func isSuccessor(backup, owner Heard, instance string, wasSynced bool) bool {
 		return false
 	}
 	answer := forecast.Fitness(backup.status(), owner.status(), instance)
-	lossy := slices.Contains(owner.status().Instance(instance).Fitness.Host.List, fitness.Loss)
+	lossy := fitness.MayLosePackets(owner.status().Instance(instance).Fitness)
 	excused := lossy && wasSynced && answer.Reason == fitness.SyncUnconfirmed
 	return in.Fitness.Host.Len() == 0 && in.Fitness.Check == "" && (answer.Verdict == fitness.Fit || excused)
 }

@@ -115,14 +115,14 @@ func (w *worker) judge(cfg *config.Config, t fitness.Test, found *testResults) f
 			continue
 		}
 		if hasGateway = true; o == nil {
-			return fitness.Unknown
+			return fitness.Untested
 		} else if v := g.Judge(t.Finding, *o); v != fitness.Fit {
 			return v
 		}
 	}
 	switch service := t.Service(); {
 	case cfg != w.loop.Current() || d.examines(cfg) && d.examining:
-		return fitness.Unknown
+		return fitness.Untested
 	case fitness.OfLink(t.Finding) && !hasGateway:
 		return fitness.Unknown
 	case t.Peer.IsValid() && !found.reached[t.Peer]:
