@@ -74,7 +74,8 @@ func (s *graySite) playFault(f grayFault) {
 		s.comesToPrint(20*time.Second, d, "status", "DEGRADED", "VI_1: moved to "+to+" automatically", f.named, "failover --undo VI_1")
 	}
 	if !lossy { // there, the last event can be that d1 has missed three adverts
-		s.comesToPrint(10*time.Second, "d2", "why VI_1", "automatically", f.named, "!a link failure")
+		s.comesToPrint(10*time.Second, "d2", "why VI_1", "automatically", f.named, "!a link failure",
+			"!administrative")
 	}
 	s.eventually(30*time.Second, "an alert names the evidence", func() string {
 		for _, m := range box.all() {
@@ -211,7 +212,33 @@ func TestPlannedMovesAvoidFailedOwner(t *testing.T) {
 	s.prints("d2", "failover VI_1 --yes", 7, "has no program that listens on 192.168.2.240:80")
 }
 
-// An upgrade forgets what has worked on its host. The other director still knows.
+// A fault that all directors share has no contrast but their own past, which an upgrade must keep.
+func TestSharedFaultOutlastsUpgrade(t *testing.T) {
+	t.Parallel()
+	s := newGraySite(newWorld(t), false, pair...)
+	s.startHealing(healOn)
+	for _, d := range pair {
+		lostRoute.set(s, d, true)
+	}
+	for _, d := range pair {
+		s.check(s.director(d).Upgrade(s.ctx))
+	}
+	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1, d2: "+lostRoute.named, "set path_checks off")
+	for _, lines := range []string{" path_checks off\n", healOn} {
+		s.ctl("d1", "push", s.write("gray.conf", s.conf+"cluster {\n"+lines+"}\n"), "--watch", "0")
+	}
+	s.check(s.director("d1").Upgrade(s.ctx))
+	s.steady(8*time.Second, "d1", vip, pair...) // long enough for a new finding
+	s.comesToPrint(10*time.Second, "d2", "status", "HEALTHY")
+}
+
+// upgradeWithoutMemory is like an upgrade from a release that does not save what has worked.
+func (s *graySite) upgradeWithoutMemory(d string) {
+	s.sh(d, "rm -f "+s.dir+"/"+d+"/run/checker-path.json")
+	s.check(s.director(d).Upgrade(s.ctx))
+}
+
+// An upgraded director may not know what has worked on its host. The other director does.
 func TestFaultsOutlastUpgrade(t *testing.T) {
 	t.Parallel()
 	s := newGraySite(newWorld(t), false, pair...)
@@ -221,11 +248,11 @@ func TestFaultsOutlastUpgrade(t *testing.T) {
 	s.prints("d1", "doctor", 1, "add to the cluster block: vip_probe 192.168.2.240 80")
 	for _, f := range []grayFault{silentGateway, wrongMTU} {
 		f.set(s, "d1", true)
-		s.check(s.director("d1").Upgrade(s.ctx))
+		s.upgradeWithoutMemory("d1")
 		s.comesToPrint(f.limit+10*time.Second, "d2", "status", "CRITICAL", f.named, "clusterctl failover VI_1 --to d2")
 		s.ctl("d2", "drain", "d1", "--yes")
 		s.ctl("d2", "undrain", "d1")
-		s.check(s.director("d1").Upgrade(s.ctx))
+		s.upgradeWithoutMemory("d1")
 		s.steady(10*time.Second, "d2", vip, pair...) // it does not preempt before it has found the fault again
 		f.set(s, "d1", false)
 		s.owned(15*time.Second, "d1", vip, pair...)

@@ -10,6 +10,9 @@ import (
 	"quorate/vrrp"
 )
 
+// acceptChange is how to make all directors forget what has worked.
+const acceptChange = "set path_checks off in the cluster block, and then on again"
+
 // Fault returns the condition, if there is one.
 func (g *Gateway) Fault() (c node.Condition, is bool) {
 	via, dev := g.known.Gateway, g.known.Dev
@@ -24,7 +27,7 @@ func (g *Gateway) Fault() (c node.Condition, is bool) {
 	case fault == fitness.NoRoute:
 		c.Text = fmt.Sprintf("the default route via %v on %s is gone, so clients beyond that gateway get no replies "+
 			"from this host", via, dev)
-		c.Todo = addRoute + "if it was removed from all directors on purpose, this message ends with clusterd --upgrade"
+		c.Todo = addRoute + "if it was removed from all directors on purpose, " + acceptChange
 	case fault == fitness.Gateway && !g.answers:
 		c.Text = fmt.Sprintf("the gateway %v on %s cannot be resolved"+affected+"get no replies from this host", via, dev)
 		c.Todo = "compare the default route with that of the other directors: ip route get 198.51.100.1"
@@ -34,7 +37,7 @@ func (g *Gateway) Fault() (c node.Condition, is bool) {
 	case fault == fitness.Gateway:
 		c.Text = fmt.Sprintf("the gateway %v on %s has stopped answering pings"+affected+"get no replies from this host", via, dev)
 		c.Todo = fmt.Sprintf("check the switch port, the VLAN and the firewalls: ping -I %s %v; if pings are blocked "+
-			"on all directors on purpose, this message ends with clusterd --upgrade", shellescape.Quote(dev), via)
+			"on all directors on purpose, "+acceptChange, shellescape.Quote(dev), via)
 	case fault == fitness.Loss:
 		c.Text = fmt.Sprintf("many packets between %s and the gateway %v are lost"+affected+"see delays and failures", dev, via)
 		c.Todo = "check the cable, the network card and the switch port: ip -s link show " + shellescape.Quote(dev)

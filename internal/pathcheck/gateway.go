@@ -100,7 +100,12 @@ func (g *Gateway) Baseline() Baseline {
 	if g.known == (Route{}) || g.bad > 0 || g.fault() != "" || g.large.misses > 0 {
 		return Baseline{}
 	}
-	return Baseline{Gateway: g.known.Gateway, Static: g.always, Answers: g.answers, AnswersAll: g.loss.calibrated, Size: g.large.passed}
+	return g.expected()
+}
+
+func (g *Gateway) expected() Baseline {
+	return Baseline{Gateway: g.known.Gateway, Static: g.always, Answers: g.answers,
+		AnswersAll: g.loss.calibrated, Size: g.large.passed}
 }
 
 // Expect takes another director's Baseline, whose gateway is on an interface of this host. The zero value cancels it.
@@ -114,7 +119,9 @@ func (g *Gateway) forget() { *g = Gateway{surroundings: g.surroundings} }
 
 // Hold notes that the host's VIPs have changed. first says that they are those which the process has found.
 func (g *Gateway) Hold(now time.Duration, holds, first bool) {
-	if !g.always {
+	// A route that was lost before the VIPs moved, and that another director has had as a backup, is no script's.
+	stillMissing := g.fault() == fitness.NoRoute && g.peer.ForOwners && !g.adopted
+	if !g.always && !stillMissing {
 		g.forget()
 	}
 	if g.holds = holds; !first {
@@ -158,11 +165,11 @@ func (g *Gateway) Record(now time.Duration, o Observation) {
 	if g.bad++; o.Dark || !g.lost && !silent {
 		g.bad = 0
 	}
-	if g.bad == 2 && !g.lost {
+	if g.bad == 2 && !g.lost && !g.loss.high { // heavy loss takes whole samples by chance
 		g.flaps = append(g.flaps, now)
 	}
 	if g.lost || o.Dark || g.bad >= confirmations || !g.answers { // neither an outage nor its end is a loss
-		g.loss.lost, g.loss.high, g.large.misses = nil, false, 0
+		g.loss.lost, g.loss.likely, g.loss.high, g.large.misses = nil, false, false, 0
 	} else {
 		g.loss.record(o)
 		g.large.record(o)
@@ -205,11 +212,14 @@ func (g *Gateway) Doubt() (fault string, r Route) {
 	return "", Route{}
 }
 
-// Suspect returns fitness.Gateway if a whole sample of pings is lost as well as the ping before, but that is no fault
-// yet. Otherwise it returns "".
+// Suspect returns the name of a fault that is likely but not yet confirmed, or "".
 func (g *Gateway) Suspect() string {
-	if g.bad > 1 && !g.lost && g.fault() == "" {
+	switch {
+	case g.lost || g.fault() != "":
+	case g.bad > 1: // a whole sample of pings is lost, and the ping before it
 		return fitness.Gateway
+	case g.loss.likely:
+		return fitness.Loss
 	}
 	return ""
 }

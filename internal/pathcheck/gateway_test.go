@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"quorate/internal/fitness"
 )
 
 var uplink = Route{"eth0", netip.MustParseAddr("192.0.2.1")}
@@ -13,7 +15,7 @@ var uplink = Route{"eth0", netip.MustParseAddr("192.0.2.1")}
 // watch plays one observation per character: '.' is answered and 'x' is not, '-' has no route and 'd' no link either,
 // 'o' has another gateway and 'u' an unrelated one. With 'M' and 'B' the host gets and loses its VIPs, and with '~'
 // a minute passes. 'w' has a gateway that cannot be resolved, and 'c' no reply but a client. From 'P' to 'p', another
-// director has the route; likewise from 'S', but notify scripts may change routes.
+// director has the route; likewise from 'S', but notify scripts may change routes. 'R' replaces the process.
 func watch(steps string) (g Gateway) {
 	var now time.Duration
 	for k, step := range steps {
@@ -24,6 +26,11 @@ func watch(steps string) (g Gateway) {
 			g.Expect("eth0", Baseline{Gateway: uplink.Gateway, Static: true, Answers: true})
 		case 'S':
 			g.Expect("eth0", Baseline{Gateway: uplink.Gateway, ForOwners: true, Answers: true})
+		case 'R':
+			old := g
+			g = Gateway{}
+			g.Hold(now, old.holds, true)
+			g.Recall(old.Memory())
 		case 'p':
 			g.Expect("", Baseline{})
 		case '~':
@@ -49,6 +56,13 @@ func TestGatewayFaults(t *testing.T) {
 		{"that owner a minute later", "BSM--~----", true},
 		{"a backup with scripts", "BS~------", false},
 		{"that owner once it is a backup", "MS----B~----", false},
+		{"an owner with scripts that has lost its route and then its VIP", "MS.----B-", true},
+		{"that owner if no backup has had the route", "M.----B~----", false},
+		{"a route that all have lost before an upgrade", "B.----R----R----", true},
+		{"the same on the owner", "M.----R----", true},
+		{"a gateway that was silent before an upgrade", "B.xxxxRxxxx", true},
+		{"a gateway that was replaced during an upgrade", "B.Roooooo", false},
+		{"an upgrade before a slow script removes the route", "B-M~..B.R------", false},
 		{"a network restart", "B.---.---", false},
 		{"a restored route", "B.----.", false},
 		{"a host without a route", "B--------", false},
@@ -178,6 +192,24 @@ func TestGatewayFindsFaults(t *testing.T) {
 		}
 		if t.Logf("%s: %d later than %v", c.text, misses, c.within); misses > c.misses {
 			t.Fail()
+		}
+	}
+}
+
+// A backup needs some seconds to test itself, so a suspicion precedes the finding.
+func TestLossIsSuspectedFirst(t *testing.T) {
+	for seed := range uint64(100) {
+		l, suspected := newLink(seed), false
+		l.run(time.Minute)
+		for l.loses = 0.3; l.run(time.Second) == ""; {
+			suspected = suspected || l.Suspect() == fitness.Loss
+		}
+		l.loses = 0
+		for range 20 {
+			l.run(time.Second)
+		}
+		if !suspected || l.Suspect() != "" {
+			t.Errorf("seed %d: suspected before: %t, after the repair: %q", seed, suspected, l.Suspect())
 		}
 	}
 }

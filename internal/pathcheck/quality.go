@@ -9,6 +9,8 @@ const (
 	// Of the last lossWindow samples, lossyRounds must have lost pings, lossHigh in all, to begin a loss. A pause
 	// loses its pings in a row, which is not enough. Fewer than lossLow end it.
 	lossWindow, lossyRounds, lossHigh, lossLow = 12, 6, 10, 3
+	// With likelyRounds and lossLikely instead, a loss is suspected.
+	likelyRounds, lossLikely = 2, 4
 	// calmAfter samples without a loss end a measurement.
 	calmAfter = 4
 	// largeEvery is the number of observations per ping of full size. After largeMisses that are lost while all
@@ -21,6 +23,7 @@ type loss struct {
 	tries      int
 	calibrated bool
 	lost       []int // per observation, since the measurement began
+	likely     bool
 	high       bool
 }
 
@@ -53,8 +56,9 @@ func (l *loss) record(o Observation) {
 		}
 	}
 	l.high = total >= lossHigh && rounds >= lossyRounds || l.high && total >= lossLow
+	l.likely = total >= lossLikely && rounds >= likelyRounds
 	if !l.high && calm >= calmAfter {
-		l.lost = nil
+		l.lost, l.likely = nil, false
 	}
 }
 

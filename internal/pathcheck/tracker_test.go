@@ -192,3 +192,25 @@ func TestRateIsBounded(t *testing.T) {
 		t.Errorf("probed %d of %d services, with %d conditions", len(probed), services, n)
 	}
 }
+
+// A service that has passed under an earlier process is not taken for one that a firewall blocks on purpose.
+func TestRecalledServiceIsExpected(t *testing.T) {
+	service := netip.MustParseAddrPort("192.0.2.100:80")
+	probe := func(tr *Tracker, accepted int) {
+		for now := time.Hour; now < time.Hour+time.Minute; now += Round {
+			for _, p := range tr.Pick(now, func(yield func(netip.AddrPort, bool) bool) { yield(service, false) }) {
+				tr.Record(now, Result{Target: service, Sent: p.Count, Accepted: accepted})
+			}
+		}
+	}
+	var old, upgraded Tracker
+	probe(&old, 1)
+	upgraded.Recall(time.Hour-Round, old.Memory())
+	probe(&upgraded, 0)
+	if got := upgraded.Conditions(); len(got) != 1 || !got[0].Critical {
+		t.Errorf("got %+v", got)
+	}
+	if upgraded.Forget(); len(upgraded.Memory()) > 0 || !upgraded.Conditions()[0].Remark {
+		t.Errorf("after Forget: %+v", upgraded.Conditions())
+	}
+}

@@ -110,6 +110,9 @@ func (c *Causes) Trigger() string {
 	case AdvertKeys:
 		return "advert signing keys"
 	case VIPOrders:
+		if n := len(ev.List); n > 0 && ev.List[n-1].Kind() == OverrideHealing { // the newest is the last
+			return "automatic failover"
+		}
 		return "administrative override"
 	case Leases:
 		return "VIP leases"

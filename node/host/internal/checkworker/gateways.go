@@ -30,10 +30,7 @@ type gatewayWatch struct {
 func (w *worker) watchGateways() {
 	g, now := &w.gateways, clock.Instant()
 	if !w.cfg.Clustered() || !w.loop.Current().Cluster.ChecksPath() || !w.vips.watched {
-		if g.held != nil {
-			*g = gateways{}
-			w.tellFitness()
-		}
+		w.stopGateways()
 		return
 	}
 	if w.vips.here == nil {
@@ -42,12 +39,23 @@ func (w *worker) watchGateways() {
 	if g.held == nil || !maps.Equal(g.held, w.vips.here) {
 		for k := range g.families {
 			g.families[k].Hold(now, len(w.vips.here) > 0, g.held == nil)
+			if g.held == nil {
+				g.families[k].Recall(w.pathMemory.Gateways[k])
+			}
 		}
 		g.held = w.vips.here
 		w.tellFitness()
 	}
 	w.shareRoutes(true)
 	w.startObservations()
+	w.rememberPath()
+}
+
+func (w *worker) stopGateways() {
+	if w.gateways.held != nil {
+		w.gateways = gateways{}
+		w.tellFitness()
+	}
 }
 
 func (w *worker) startObservations() {

@@ -11,6 +11,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/internal/pathcheck"
 	"quorate/node"
 	"quorate/node/host/beside"
 	"quorate/node/host/bfd"
@@ -56,6 +57,7 @@ type worker struct {
 	vips       vips
 	path       dataPath
 	gateways   gateways
+	pathMemory pathcheck.Memory // as last saved
 	fitness    fitnessReport
 	bgp        bgp
 	checkpoint node.RememberServices
@@ -106,6 +108,7 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		w.machine.Step(clock.Instant(), left)
 		w.recoverRoutes()
+		w.recoverPath()
 	}
 	w.machine.Step(clock.Instant(), w.serverOverrides())
 	return w.loop.Run(ctx)
@@ -165,6 +168,9 @@ func (w *worker) Configure(c *config.Config) {
 	w.prober.sources = probe.NewSources(c)
 	w.watchVIPs(c)
 	w.path.configure(c)
+	if !c.Cluster.ChecksPath() {
+		w.forgetPath()
+	}
 	w.syncSuspended(func(ev node.Event) { w.machine.Step(clock.Instant(), ev) })
 	w.configureBGP(c)
 }

@@ -1,0 +1,45 @@
+package checkworker
+
+import (
+	"slices"
+
+	"quorate/internal/pathcheck"
+	"quorate/node/host/clock"
+	"quorate/node/host/internal/checkpoint"
+)
+
+// recoverPath loads the previous worker's pathcheck.Memory. The gateways recall theirs once the VIPs are known.
+func (w *worker) recoverPath() {
+	var err error
+	if w.pathMemory, err = checkpoint.RecoverPath(w.cfg.RunDir); err != nil {
+		w.cfg.Log.Warn("cannot load the routes and services that worked before the checker worker restarted", "error", err)
+	}
+	w.path.tracker.Recall(clock.Instant(), w.pathMemory.Services)
+}
+
+// rememberPath saves what has worked so far.
+func (w *worker) rememberPath() {
+	m := pathcheck.Memory{Services: w.path.tracker.Memory()}
+	for k := range w.gateways.families {
+		m.Gateways[k] = w.gateways.families[k].Memory()
+	}
+	w.savePath(m)
+}
+
+// forgetPath is how "path_checks off" accepts a deliberate change.
+func (w *worker) forgetPath() {
+	if len(w.pathMemory.Services) > 0 {
+		w.path.tracker.Forget()
+	}
+	w.stopGateways()
+	w.savePath(pathcheck.Memory{})
+}
+
+func (w *worker) savePath(m pathcheck.Memory) {
+	if m.Gateways == w.pathMemory.Gateways && slices.Equal(m.Services, w.pathMemory.Services) {
+		return
+	}
+	if w.pathMemory = m; w.cfg.RunDir != "" {
+		w.report.SetError("checkpoint of the data-path checks", checkpoint.SavePath(w.cfg.RunDir, m))
+	}
+}
