@@ -26,10 +26,15 @@ func (r Report) hasBadLink() bool {
 // repairLoss replaces the remedies for symptoms of packet loss. Those would stop or restart sound daemons.
 const repairLoss = "repair the packet loss first"
 
-// reportsLoss reports whether a director has answered, and has a finding of packet loss.
+// reportsLoss reports whether a director has answered, and has found or suspects packet loss. The symptoms come
+// before the finding, and their usual remedies would do harm.
 func (r Report) reportsLoss() bool {
-	return r.Status != nil && slices.ContainsFunc(r.Status.Conditions,
-		func(c node.Condition) bool { return c.Kind == node.EventPathFinding && c.Case == fitness.Loss })
+	if r.Status == nil {
+		return false
+	}
+	found := func(c node.Condition) bool { return c.Kind == node.EventPathFinding && c.Case == fitness.Loss }
+	suspected := func(in node.InstanceStatus) bool { return fitness.MayLosePackets(in.Fitness) }
+	return slices.ContainsFunc(r.Status.Conditions, found) || slices.ContainsFunc(r.Status.Instances, suspected)
 }
 
 // losesPackets reports whether a member's silence can be due to the packet loss that it has announced.

@@ -153,3 +153,19 @@ node d2 committed=3 saved=3 vrrp=3 checker=3
 		t.Errorf("got %+v", problems)
 	}
 }
+
+func TestSuspectedLossAdvisesNoRestart(t *testing.T) {
+	reports, err := apitest.Reports(`node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+inst d1 VI_1 MASTER prio=110 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=startup
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reports[0].Status.Instances[0].Fitness = &fitness.Facts{Suspect: fitness.Loss}
+	reports[1].Status, reports[1].Err, reports[1].Echo = nil, "no answer", health.EchoAnswered
+	got := fmt.Sprint(health.Merge("d1", reports, apitest.Now).Problems)
+	if !strings.Contains(got, "the link of d1 loses packets") || strings.Contains(got, "restart") {
+		t.Error(got)
+	}
+}
