@@ -50,6 +50,7 @@ var siteActions = []siteAction{
 	{"route-loss", healable, (*combinedSite).loseRoute},
 	{"gateway-loss", healable, grayAction(silentGateway.limit, (*combinedSite).setGatewaySilent)},
 	{"wrong-mtu", healable, grayAction(wrongMTU.limit, (*combinedSite).setWrongMTU)},
+	{"packet-loss", healableWithNftables, grayAction(lossyPort.limit, (*combinedSite).setLossy)},
 	{"closed-port", healable, grayAction(closedPort.limit, (*combinedSite).setPortClosed)},
 	{"switchover", hasPrimary, (*combinedSite).switchOver},
 	{"primary-loss", hasPrimary, (*combinedSite).losePrimary},

@@ -9,6 +9,8 @@ import (
 // healable sites elect their owners, and have no BGP session that would notice the fault first.
 func healable(c combination) bool { return steerable(c) && !speaksBGP(c) }
 
+func healableWithNftables(c combination) bool { return healable(c) && !c.needsIPVS() }
+
 // grayAction has a fault on a backup, which moves nothing, and then on the owner. A site has only one automatic failover
 // in ten minutes, so later gray actions end with the backup.
 func grayAction(limit time.Duration, set func(s *combinedSite, d string, on bool)) func(*combinedSite, *rand.Rand) {
@@ -57,6 +59,17 @@ func (s *combinedSite) setGatewaySilent(d string, on bool) {
 
 func (s *combinedSite) setWrongMTU(d string, on bool) {
 	s.check(s.lab.Switch().Command(s.ctx, "ip", "link", "set", d, "mtu", either(on, "1400", "1500")).Run())
+}
+
+// setLossy loses packets between a director and the gateway. Lost adverts would add VRRP's own takeovers, which the
+// judge forbids; TestGrayFailures has those.
+func (s *combinedSite) setLossy(d string, on bool) {
+	const table = `table netdev %[1]s {
+		chain in { type filter hook ingress device %[1]s priority 0; ether daddr %[2]v numgen random mod 100 < 30 drop; }
+		chain out { type filter hook egress device %[1]s priority 0; ether saddr %[2]v numgen random mod 100 < 30 drop; }
+	}`
+	rules := either(on, fmt.Sprintf(table, d, s.lab.Host("gw").MAC()), "delete table netdev "+d)
+	s.check(s.lab.Switch().Command(s.ctx, "nft", rules).Run())
 }
 
 func (s *combinedSite) setPortClosed(d string, on bool) {

@@ -27,6 +27,7 @@ var shortCombinations = map[string]string{
 	"witness-plain-ipv4-raft-leases-nopreempt-unicast-notify": "",
 	"trio-bgp-dual-raft-vmac-group-builtin":                   "session-loss,upgrade,restart-bgp,reboot,drain,power-loss,failover",
 	"pair-anycast-ipv4-raft-primary":                          "switchover,restart-vrrp,push",
+	"pair-plain-ipv6-raft":                                    "wrong-mtu",
 	"pair-lvs-dual-raft":                                      "upgrade,power-loss,drain",
 }
 

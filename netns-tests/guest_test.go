@@ -34,7 +34,10 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 	for _, p := range prepare {
 		env = append(env, p()...)
 	}
-	limit := testenv.SoakSize(10*time.Minute, 45*time.Minute)
+	limit := 10 * time.Minute
+	if testenv.Soak() { // a part has fewer cases, but not shorter ones
+		limit = 45 * time.Minute
+	}
 	occupy(t, busyGuest, estimate(t))
 	g, err := lent.Get(t.Context(), 0)
 	if err != nil {

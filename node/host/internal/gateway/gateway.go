@@ -134,6 +134,12 @@ func ping(ctx context.Context, r pathcheck.Route, count, size int) (replies int,
 	p.SetDoNotFragment(true)
 	began := time.Now()
 	err = p.RunWithContext(ctx)
+	if errors.Is(err, unix.ENOBUFS) { // the interface has dropped the first packet, which IPv6 can report
+		if count == 1 {
+			return 0, nil
+		}
+		return ping(ctx, r, count-1, size)
+	}
 	stats := p.Statistics()
 	if stalled := time.Since(began) > pingTimeout*5/4 || stats.PacketsSent < count; stalled && err == nil && stats.PacketsRecv < count {
 		err = errors.New("this process has stalled, so it may have missed a reply")
