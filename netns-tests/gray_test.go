@@ -220,16 +220,22 @@ func TestSharedFaultOutlastsUpgrade(t *testing.T) {
 	for _, d := range pair {
 		lostRoute.set(s, d, true)
 	}
+	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1, d2: "+lostRoute.named)
+	time.Sleep(2 * time.Second) // until both have saved it
 	for _, d := range pair {
 		s.check(s.director(d).Upgrade(s.ctx))
 	}
-	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1, d2: "+lostRoute.named, "set path_checks off")
-	for _, lines := range []string{" path_checks off\n", healOn} {
-		s.ctl("d1", "push", s.write("gray.conf", s.conf+"cluster {\n"+lines+"}\n"), "--watch", "0")
+	if r := s.tryCtl("d2", "wait", "--for=healthy", "--timeout", "6s"); r.code == 0 {
+		t.Errorf("the upgrade looks like a repair: %v", r)
 	}
+	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1, d2: "+lostRoute.named, "set path_checks off")
+	s.ctl("d1", "push", s.write("gray.conf", s.conf+"cluster {\n path_checks off\n"+healOn+"}\n"), "--watch", "0")
+	s.ctl("d1", "rollback", "--yes")
 	s.check(s.director("d1").Upgrade(s.ctx))
 	s.steady(8*time.Second, "d1", vip, pair...) // long enough for a new finding
 	s.comesToPrint(10*time.Second, "d2", "status", "HEALTHY")
+	lostRoute.set(s, "d1", false) // without scripts, a route that only the owner has had counts for the backup too
+	s.comesToPrint(20*time.Second, "d1", "status", "DEGRADED", "d2: there is no default route")
 }
 
 // upgradeWithoutMemory is like an upgrade from a release that does not save what has worked.

@@ -11,7 +11,7 @@ import (
 )
 
 // acceptChange is how to make all directors forget what has worked.
-const acceptChange = "set path_checks off in the cluster block, and then on again"
+const acceptChange = "set path_checks off in the cluster block with clusterctl edit, then run clusterctl rollback"
 
 // Fault returns the condition, if there is one.
 func (g *Gateway) Fault() (c node.Condition, is bool) {
@@ -19,6 +19,9 @@ func (g *Gateway) Fault() (c node.Condition, is bool) {
 	c = node.Condition{Kind: node.EventPathFinding, Case: vrrp.Case(g.fault()), SinceAt: g.since, LastAt: g.last}
 	const affected = ", so clients beyond it probably "
 	addRoute := fmt.Sprintf("ip route add default via %v dev %s onlink; ", via, shellescape.Quote(dev))
+	if other := g.peer.Gateway; other.IsValid() && other != via { // this host's gateway may have been retired
+		addRoute += fmt.Sprintf("another director uses the gateway %v instead, so check which is right; ", other)
+	}
 	switch fault := g.fault(); {
 	case fault == fitness.NoRoute && g.adopted:
 		c.Text = fmt.Sprintf("there is no default route, although another director has one via %v, so clients "+

@@ -120,8 +120,9 @@ func (g *Gateway) forget() { *g = Gateway{surroundings: g.surroundings} }
 // Hold notes that the host's VIPs have changed. first says that they are those which the process has found.
 func (g *Gateway) Hold(now time.Duration, holds, first bool) {
 	// A route that was lost before the VIPs moved, and that another director has had as a backup, is no script's.
-	stillMissing := g.fault() == fitness.NoRoute && g.peer.ForOwners && !g.adopted
-	if !g.always && !stillMissing {
+	stillMissing := g.fault() == fitness.NoRoute && g.peer.ForOwners
+	recalledByOwner := first && holds
+	if !g.always && !stillMissing && !recalledByOwner {
 		g.forget()
 	}
 	if g.holds = holds; !first {
@@ -227,8 +228,13 @@ func (g *Gateway) Suspect() string {
 func (g *Gateway) learnRoute(now time.Duration, o Observation) {
 	lost := o.Route == Route{}
 	mayBeScript := lost && !g.settled && !g.always
-	if o.Unrelated || mayBeScript || !lost && o.Route != g.known {
+	switch {
+	case o.Unrelated || mayBeScript:
 		g.forget()
+	case !lost && o.Route != g.known: // a new gateway depends on the VIPs no more than the old one, unless a script set it
+		always := g.always && now >= g.settleAt
+		g.forget()
+		g.always = always
 	}
 	neverHad, settledOwner := g.known == (Route{}), g.holds && now >= g.settleAt
 	switch {

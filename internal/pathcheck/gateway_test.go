@@ -29,8 +29,8 @@ func watch(steps string) (g Gateway) {
 		case 'R':
 			old := g
 			g = Gateway{}
-			g.Hold(now, old.holds, true)
 			g.Recall(old.Memory())
+			g.Hold(now, old.holds, true)
 		case 'p':
 			g.Expect("", Baseline{})
 		case '~':
@@ -55,7 +55,7 @@ func TestGatewayFaults(t *testing.T) {
 		{"a new owner with scripts", "BSM------", false},
 		{"that owner a minute later", "BSM--~----", true},
 		{"a backup with scripts", "BS~------", false},
-		{"that owner once it is a backup", "MS----B~----", false},
+		{"that owner once it is a backup", "MS----B~----", true},
 		{"an owner with scripts that has lost its route and then its VIP", "MS.----B-", true},
 		{"that owner if no backup has had the route", "M.----B~----", false},
 		{"a route that all have lost before an upgrade", "B.----R----R----", true},
@@ -63,6 +63,10 @@ func TestGatewayFaults(t *testing.T) {
 		{"a gateway that was silent before an upgrade", "B.xxxxRxxxx", true},
 		{"a gateway that was replaced during an upgrade", "B.Roooooo", false},
 		{"an upgrade before a slow script removes the route", "B-M~..B.R------", false},
+		{"a lost route right after an upgrade", "B.----R", true},
+		{"a route that was restored during an upgrade", "B.----R.", false},
+		{"the route to an owner's new gateway", "B.M~oB----", true},
+		{"a gateway that a script sets and removes", "B.Mo~oB------", false},
 		{"a network restart", "B.---.---", false},
 		{"a restored route", "B.----.", false},
 		{"a host without a route", "B--------", false},

@@ -3,6 +3,8 @@ package pathcheck
 import (
 	"net/netip"
 	"time"
+
+	"quorate/internal/fitness"
 )
 
 // Memory is what has worked on a host since it booted. A process leaves it for its successor, because no other director
@@ -10,12 +12,17 @@ import (
 type Memory struct {
 	Gateways [2]GatewayMemory `json:"gateways"`           // IPv4, IPv6
 	Services []netip.AddrPort `json:"services,omitempty"` // see Tracker.Memory
+	// Findings says that the host checks were reporting some, so they are not those of a host that is still booting.
+	Findings bool `json:"findings,omitempty"`
 }
 
 // GatewayMemory is a default route that the host has had.
 type GatewayMemory struct {
 	Dev string `json:"dev,omitempty"`
 	Baseline
+	// Fault is reported again at once, so that an upgrade does not look like a repair.
+	Fault string        `json:"fault,omitempty"`
+	Since time.Duration `json:"since_ns,omitempty"` // from boot
 }
 
 // Memory returns what has worked, whether or not it still does.
@@ -23,16 +30,30 @@ func (g *Gateway) Memory() GatewayMemory {
 	if g.adopted || !g.settled {
 		return GatewayMemory{}
 	}
-	return GatewayMemory{g.known.Dev, g.expected()}
+	m := GatewayMemory{Dev: g.known.Dev, Baseline: g.expected(), Fault: g.fault()}
+	if m.Fault != "" {
+		m.Since = g.since
+	}
+	return m
 }
 
-// Recall takes the Memory of an earlier process. It must follow the first Hold.
+// Recall takes the Memory of an earlier process. It must precede the first Hold.
 func (g *Gateway) Recall(m GatewayMemory) {
-	if !m.Gateway.IsValid() || !m.Static && !g.holds {
+	if !m.Gateway.IsValid() {
 		return
 	}
 	g.known, g.always, g.settled = Route{m.Dev, m.Gateway}, m.Static, true
 	g.answers, g.worked, g.loss.calibrated, g.large.passed = m.Answers, m.Answers, m.AnswersAll, m.Size
+	switch g.since = m.Since; m.Fault {
+	case fitness.NoRoute, fitness.Gateway:
+		g.bad, g.lost, g.worked = confirmations, m.Fault == fitness.NoRoute, g.worked || m.Fault == fitness.Gateway
+	case fitness.MTU:
+		g.large.misses = largeMisses
+	case fitness.Loss:
+		if g.loss.calibrated { // otherwise no measurement would end it
+			g.loss.lost, g.loss.high = []int{lossLow}, true
+		}
+	}
 }
 
 // Memory returns the sampled services that have passed a probe.

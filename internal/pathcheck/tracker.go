@@ -164,6 +164,14 @@ func (t *Tracker) clear(x *target) {
 	t.failing = slices.DeleteFunc(t.failing, func(o *target) bool { return o == x })
 }
 
+// DiscardFailures is for the end of a fault of this director's own link, which can have caused them all.
+func (t *Tracker) DiscardFailures() {
+	for _, x := range slices.Clone(t.failing) {
+		t.clear(x)
+		x.probedAt = 0
+	}
+}
+
 // suspect returns the service that gets a burst now, if any. A service that is down gets none, so a
 // rate limit that the usual probes do not exceed can expire.
 func (t *Tracker) suspect(now time.Duration) (first *target) {

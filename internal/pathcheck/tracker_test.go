@@ -213,4 +213,7 @@ func TestRecalledServiceIsExpected(t *testing.T) {
 	if upgraded.Forget(); len(upgraded.Memory()) > 0 || !upgraded.Conditions()[0].Remark {
 		t.Errorf("after Forget: %+v", upgraded.Conditions())
 	}
+	if upgraded.DiscardFailures(); len(upgraded.Conditions()) > 0 {
+		t.Errorf("after DiscardFailures: %+v", upgraded.Conditions())
+	}
 }

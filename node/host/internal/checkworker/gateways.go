@@ -39,12 +39,14 @@ func (w *worker) watchGateways() {
 	if g.held == nil || !maps.Equal(g.held, w.vips.here) {
 		for k := range g.families {
 			g.families[k].Hold(now, len(w.vips.here) > 0, g.held == nil)
-			if g.held == nil {
-				g.families[k].Recall(w.pathMemory.Gateways[k])
-			}
 		}
 		g.held = w.vips.here
 		w.tellFitness()
+	}
+	for k := range g.families {
+		if f := &g.families[k]; !w.path.families[k == 1] && f.Known() != (pathcheck.Route{}) { // its last VIP was deleted
+			f.Record(now, pathcheck.Observation{Unrelated: true})
+		}
 	}
 	w.shareRoutes(true)
 	w.startObservations()
@@ -52,8 +54,8 @@ func (w *worker) watchGateways() {
 }
 
 func (w *worker) stopGateways() {
-	if w.gateways.held != nil {
-		w.gateways = gateways{}
+	reported := w.gateways.held != nil || len(w.gateways.conditions()) > 0
+	if w.gateways = (gateways{}); reported {
 		w.tellFitness()
 	}
 }
@@ -111,10 +113,14 @@ func (w *worker) observeGateway(f *gatewayWatch, held addrSet, look gateway.Look
 		if f.looking = false; err != nil || w.gateways.held == nil || !maps.Equal(held, w.vips.here) {
 			return
 		}
-		was, _ := f.Fault()
+		was, wasFaulty := f.Fault()
 		f.Record(clock.Instant(), o)
 		w.tellFitness()
-		if c, _ := f.Fault(); c != was {
+		c, faulty := f.Fault()
+		if wasFaulty && !faulty {
+			w.path.tracker.DiscardFailures()
+		}
+		if c != was {
 			w.loop.StatusChanged()
 		}
 	})

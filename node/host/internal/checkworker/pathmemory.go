@@ -8,18 +8,24 @@ import (
 	"quorate/node/host/internal/checkpoint"
 )
 
-// recoverPath loads the previous worker's pathcheck.Memory. The gateways recall theirs once the VIPs are known.
+// recoverPath loads the previous worker's pathcheck.Memory.
 func (w *worker) recoverPath() {
 	var err error
 	if w.pathMemory, err = checkpoint.RecoverPath(w.cfg.RunDir); err != nil {
 		w.cfg.Log.Warn("cannot load the routes and services that worked before the checker worker restarted", "error", err)
 	}
 	w.path.tracker.Recall(clock.Instant(), w.pathMemory.Services)
+	for k, m := range w.pathMemory.Gateways {
+		w.gateways.families[k].Recall(m)
+	}
+	if w.pathMemory.Findings {
+		w.path.reportFrom = clock.Instant()
+	}
 }
 
 // rememberPath saves what has worked so far.
 func (w *worker) rememberPath() {
-	m := pathcheck.Memory{Services: w.path.tracker.Memory()}
+	m := pathcheck.Memory{Services: w.path.tracker.Memory(), Findings: len(w.path.findings) > 0}
 	for k := range w.gateways.families {
 		m.Gateways[k] = w.gateways.families[k].Memory()
 	}
@@ -36,7 +42,7 @@ func (w *worker) forgetPath() {
 }
 
 func (w *worker) savePath(m pathcheck.Memory) {
-	if m.Gateways == w.pathMemory.Gateways && slices.Equal(m.Services, w.pathMemory.Services) {
+	if old := &w.pathMemory; m.Gateways == old.Gateways && m.Findings == old.Findings && slices.Equal(m.Services, old.Services) {
 		return
 	}
 	if w.pathMemory = m; w.cfg.RunDir != "" {

@@ -90,9 +90,8 @@ func (w *worker) hearGateways(data []byte) {
 			continue
 		}
 		// A link-local gateway comes with a router advertisement, which may be minutes away.
-		if b.Static = b.Static && b.Gateway.IsGlobalUnicast(); routesFollowVIPs(cfg) {
-			b.Static, b.ForOwners = false, b.Static
-		}
+		configured, scripted := b.Gateway.IsGlobalUnicast(), routesFollowVIPs(cfg)
+		b.Static, b.ForOwners = configured && !scripted, configured && scripted && b.Static
 		if dev := w.deviceOf(k, b.Gateway); dev != "" {
 			w.gateways.peers.heard[k] = peerRoute{b, dev, clock.Instant() + gatewaysLife}
 		}
