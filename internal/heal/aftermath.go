@@ -27,10 +27,11 @@ func isReturn(o node.VIPOrder) bool { return o.Finding == noBetter || o.Finding 
 
 // aftermath is the last automatic failover of a unit.
 type aftermath struct {
-	order  node.VIPOrder
-	at     time.Duration
-	helped bool     // a probe or a client has passed through the new owner
-	repair selfTest // on the old owner, for its own fault
+	order    node.VIPOrder
+	at       time.Duration
+	helped   bool     // a probe or a client has passed through the new owner
+	repair   selfTest // on the old owner, for its own fault
+	impaired bool     // the old owner had a finding at the last Look
 }
 
 // isVisible reports whether the old owner has seen its fault itself. If only the probes of others have found it,
@@ -74,8 +75,11 @@ func (m *Machine) noteMove(u *unit, o node.VIPOrder) {
 // followMove is the old owner's part. It reports whether it has ended or replaced the override.
 func (m *Machine) followMove(u *unit, o node.VIPOrder) bool {
 	a, own := &u.moved, u.instances[0].Fitness
+	if a.impaired && own.Host.Len() == 0 { // the finding has just ended, so the minute need not wait for the back-off
+		a.repair.dueAt, a.repair.pause = m.now, 0
+	}
 	m.want(&a.repair, u, fitness.Test{Finding: o.Finding})
-	if own.Host.Len() > 0 {
+	if a.impaired = own.Host.Len() > 0; a.impaired {
 		a.repair.passes, a.repair.failed = 0, true
 	}
 	if a.isRepaired(m.now) && m.now-a.repair.provenAt >= fitFor {
