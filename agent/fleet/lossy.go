@@ -80,9 +80,12 @@ func (f *Members) hasLossy() bool {
 }
 
 // budget returns how long to wait for a member's report.
-func (f *Members) budget() time.Duration {
+func (f *Members) budget() time.Duration { return f.lossyOr(cmp.Or(f.Timeout, StatusBudget)) }
+
+// lossyOr lengthens a timeout while a member loses packets.
+func (f *Members) lossyOr(usual time.Duration) time.Duration {
 	if f.hasLossy() {
-		return max(f.Timeout, lossyBudget)
+		return max(usual, lossyBudget)
 	}
-	return cmp.Or(f.Timeout, StatusBudget)
+	return usual
 }

@@ -52,7 +52,7 @@ func (f *Members) explain(ctx context.Context, st *health.Status, reports []heal
 	if !since.IsZero() {
 		since = since.Add(-history)
 	}
-	ctx, cancel := context.WithTimeout(ctx, StatusBudget)
+	ctx, cancel := context.WithTimeout(ctx, f.lossyOr(StatusBudget))
 	defer cancel()
 	ev := f.Journals(ctx, since, reports)
 	why.Annotate(st, &ev)

@@ -149,7 +149,13 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 				continue
 			}
 			to := instances[[2]string{l.Next[at].Node, l.Instance}]
-			movable := s.Quorum && forecast.Yields(*owned) && (to.Order == nil || !to.Order.Drains())
+			movable := forecast.Yields(*owned) && (to.Order == nil || !to.Order.Drains())
+			if !s.Quorum { // the fault itself can cost a pair its quorum
+				if movable && !owned.Leased && len(p.Remedies) == 0 {
+					p.fix(l.Owner, "clusterctl", "drain", l.Owner, "--local")
+				}
+				continue
+			}
 			if unit := cmp.Or(owned.Group, l.Instance); movable && !moved[unit] && len(moved) < maxFailovers {
 				moved[unit] = true
 				p.fix("", "clusterctl", "failover", l.Instance, "--to", l.Next[at].Node)
@@ -157,6 +163,9 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 		}
 		for _, r := range slices.Backward(p.Remedies) { // clients come first
 			p.Todo = fmt.Sprintf("%s; then %s", shellescape.QuoteCommand(r.Command), p.Todo)
+			if r.On != "" {
+				p.Todo = "on " + r.On + ": " + p.Todo
+			}
 		}
 	}
 }

@@ -169,3 +169,36 @@ inst d1 VI_1 MASTER prio=110 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=star
 		t.Error(got)
 	}
 }
+
+// The owner's packet loss can cost a pair the quorum that "failover" needs.
+func TestFailingOwnerWithoutQuorum(t *testing.T) {
+	reports, err := apitest.Reports(`quorum no
+node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+inst d1 VI_1 MASTER prio=110 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=startup
+inst d2 VI_1 BACKUP prio=100 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=startup
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	owner, backup := reports[0].Status, reports[1].Status
+	owner.Conditions = []node.Condition{{Kind: node.EventPathFinding, Case: fitness.Loss, Text: "loss"}}
+	owner.Instances[0].Fitness, backup.Instances[0].Fitness = &fitness.Facts{}, &fitness.Facts{}
+	owner.Instances[0].Fitness.Host.Add(fitness.Loss)
+	got := fmt.Sprint(health.Merge("d2", reports, apitest.Now).Problems)
+	if !strings.Contains(got, "on d1: clusterctl drain d1 --local") || strings.Contains(got, "election") {
+		t.Error(got)
+	}
+}
+
+func TestOpeningStoreNeedsNoRepair(t *testing.T) {
+	reports, err := apitest.Reports("quorum no\nnode d1\nnode d2 store=opening")
+	if err != nil {
+		t.Fatal(err)
+	}
+	reports[1].Status.Started = reports[1].Status.Time
+	got := fmt.Sprint(health.Merge("d1", reports, apitest.Now).Problems)
+	if !strings.Contains(got, "has just started on d2") || strings.Contains(got, "fix the") {
+		t.Error(got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"quorate/api"
 	"quorate/cluster"
@@ -52,7 +53,10 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 			n.Backups++
 		}
 	}
-	if st.StoreError != "" {
+	if st.StoreError != "" && hasJustStarted(st) {
+		s.impair(&n, problem.StoreClosed, "the store is not open ("+st.StoreError+")",
+			"wait a few seconds, because clusterd has just started on "+n.Name)
+	} else if st.StoreError != "" {
 		s.impair(&n, problem.StoreClosed, "the store is not open ("+st.StoreError+")", "on "+n.Name+`: fix the cause `+
 			`(see df and journalctl -u clusterd); clusterd retries automatically. If the store is damaged, see `+
 			`"Rejoin a director" in docs/incidents.md`)
@@ -107,4 +111,9 @@ func (s *Status) checkRefusals(name string, list []cluster.Refusal) {
 					"current leader and on the previous one"))
 		}
 	}
+}
+
+// hasJustStarted reports whether a cluster worker may still be opening its store.
+func hasJustStarted(st *api.NodeStatus) bool {
+	return !st.Started.IsZero() && st.Time.Sub(st.Started) < 3*time.Second
 }

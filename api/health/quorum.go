@@ -23,7 +23,7 @@ func (s *Status) mergeQuorum(reports []Report) {
 			strange = append(strange, r.Member.Name)
 		case r.Status == nil:
 			silent = append(silent, r.Member.Name)
-		case r.Status.StoreError != "":
+		case r.Status.StoreError != "" && !hasJustStarted(r.Status):
 			failed = append(failed, r.Member.Name)
 		}
 	}
@@ -73,6 +73,8 @@ func (s *Status) mergeQuorum(reports []Report) {
 		}
 	case len(failed) > 0:
 		todo = "fix the store on " + strings.Join(failed, ", ")
+	case slices.ContainsFunc(reports, Report.reportsLoss):
+		todo = repairLoss
 	}
 	if leased {
 		s.unleased = &Problem{Text: strings.TrimPrefix(text, "NO QUORUM: "), Todo: todo}

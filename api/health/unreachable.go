@@ -158,8 +158,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			fmt.Sprintf("if this persists, check the MTU and the daemon on %s: clusterctl doctor; "+
 				"systemctl status clusterd", name)
 	} else if r.Echo == EchoAnswered {
-		return text + "; its host answers pings, so clusterd is hung or a firewall drops TCP " + addr,
-			fmt.Sprintf("on %s: run clusterctl doctor; if it finds no firewall problem, run "+
+		return text + "; its host answers pings, so clusterd is hung, or a firewall or a lossy link drops TCP " + addr,
+			fmt.Sprintf("on %s: run clusterctl doctor; if it finds nothing and this lasts for a minute, run "+
 				"systemctl restart clusterd", name)
 	}
 	return text + heard,

@@ -90,7 +90,7 @@ const maxAnnotated = 100
 func Annotate(st *health.Status, ev *api.Events) {
 	ev = withFacts(ev)
 	ev.Entries = slices.DeleteFunc(ev.Entries, func(e node.Entry) bool {
-		return e.Event.IsNoise() && e.Event != node.EventVRRPLowerPriority
+		return e.Event.IsNoise() && e.Event != node.EventVRRPLowerPriority && e.Event != node.EventPathFinding
 	})
 	stories := map[string]*Story{}
 	for _, e := range slices.Backward(ev.Entries) {
