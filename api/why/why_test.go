@@ -1,6 +1,7 @@
 package why_test
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"quorate/api/apitest"
+	"quorate/api/health"
 	"quorate/api/why"
 )
 
@@ -26,6 +28,10 @@ func TestExplain(t *testing.T) {
 			s, err := why.Explain(ev, "VI_1", 0)
 			if err != nil {
 				return err.Error()
+			}
+			st := health.Status{VIPs: []health.VIPLine{{Instance: "VI_1", Owner: cmp.Or(s.Stayed, s.Transition.Node)}}}
+			if why.Annotate(&st, ev); st.VIPs[0].Because != "" && st.VIPs[0].Because != s.Because {
+				t.Errorf("%s: LAST MOVE says %q", d.Pos, st.VIPs[0].Because)
 			}
 			var b strings.Builder
 			line := func(title string, texts ...string) {
