@@ -221,7 +221,6 @@ func TestSharedFaultOutlastsUpgrade(t *testing.T) {
 		lostRoute.set(s, d, true)
 	}
 	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1, d2: "+lostRoute.named)
-	time.Sleep(2 * time.Second) // until both have saved it
 	for _, d := range pair {
 		s.check(s.director(d).Upgrade(s.ctx))
 	}

@@ -11,7 +11,8 @@ import (
 )
 
 // acceptChange is how to make all directors forget what has worked.
-const acceptChange = "set path_checks off in the cluster block with clusterctl edit, then run clusterctl rollback"
+const acceptChange = "reset the checks: set path_checks off in the cluster block with " +
+	"clusterctl edit, then run clusterctl rollback"
 
 // Fault returns the condition, if there is one.
 func (g *Gateway) Fault() (c node.Condition, is bool) {

@@ -121,6 +121,7 @@ func (w *worker) observeGateway(f *gatewayWatch, held addrSet, look gateway.Look
 			w.path.tracker.DiscardFailures()
 		}
 		if c != was {
+			w.rememberPath() // before an operator can react with an upgrade
 			w.loop.StatusChanged()
 		}
 	})
