@@ -161,6 +161,10 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 				p.fix("", "clusterctl", "failover", l.Instance, "--to", l.Next[at].Node)
 			}
 		}
+		if p.Case == fitness.Loss && len(moved) > 0 && len(p.On) == 1 { // quorum comes and goes
+			p.Todo += fmt.Sprintf(". If the failover finds no quorum, run on %s: clusterctl drain %s --local", p.On[0],
+				shellescape.Quote(p.On[0]))
+		}
 		for _, r := range slices.Backward(p.Remedies) { // clients come first
 			p.Todo = fmt.Sprintf("%s; then %s", shellescape.QuoteCommand(r.Command), p.Todo)
 			if r.On != "" {

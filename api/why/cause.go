@@ -24,6 +24,9 @@ func (p *past) conclude(s *Story, t node.Entry, left *node.Entry, old string, un
 		})
 	}
 	silence := t.Reason == "master-down" && old != "" && old != t.Node
+	if silence && s.Root != nil && s.Root.Event == node.EventClusterNoQuorum && p.losingPackets(t.Time, old, t.Node) != "" {
+		s.Root = nil // only another symptom
+	}
 	switch root := s.Root; {
 	case root != nil && silence && (root.Event == node.EventVRRPSilent || root.Event == node.EventVRRPDeaf || *root == t):
 		var doubt string
