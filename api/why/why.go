@@ -75,7 +75,9 @@ func withFacts(ev *api.Events) *api.Events {
 	out := *ev
 	out.Entries, out.Failures = make([]node.Entry, len(ev.Entries)), map[string]problem.Failure{}
 	for k, e := range ev.Entries {
-		out.Entries[k] = released.Entry(e)
+		if out.Entries[k] = released.Entry(e); e.Event.Subject() == "notify" {
+			out.Entries[k].To = "" // the script's state would be taken for a transition
+		}
 	}
 	for name, message := range ev.Silent {
 		out.Failures[name] = cmp.Or(ev.Failures[name], released.Failure(message))

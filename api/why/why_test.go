@@ -3,6 +3,7 @@ package why_test
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -30,8 +31,9 @@ func TestExplain(t *testing.T) {
 				return err.Error()
 			}
 			st := health.Status{VIPs: []health.VIPLine{{Instance: "VI_1", Owner: cmp.Or(s.Stayed, s.Transition.Node)}}}
-			if why.Annotate(&st, ev); st.VIPs[0].Because != "" && st.VIPs[0].Because != s.Because {
-				t.Errorf("%s: LAST MOVE says %q", d.Pos, st.VIPs[0].Because)
+			why.Annotate(&st, ev)
+			if l := st.VIPs[0]; l.Because != "" && (l.Because != s.Because || !reflect.DeepEqual(l.Cause, s.Cause)) {
+				t.Errorf("%s: LAST MOVE says %q, %+v", d.Pos, l.Because, l.Cause)
 			}
 			var b strings.Builder
 			line := func(title string, texts ...string) {
