@@ -124,6 +124,7 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 			instances[[2]string{r.Member.Name, in.Name}] = &r.Status.Instances[k]
 		}
 	}
+	leased := slices.ContainsFunc(reports, Report.leased) // without quorum, a drained owner would have no successor
 	for k := range s.Problems {
 		p := &s.Problems[k]
 		if p.Kind != node.EventPathFinding {
@@ -131,7 +132,11 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 		}
 		fails := func(director, instance string) bool {
 			in := instances[[2]string{director, instance}]
-			return in == nil || in.Fitness == nil || slices.Contains(in.Fitness.Host.List, p.Case)
+			if in == nil || in.Fitness == nil {
+				return true
+			}
+			suspected := p.Case != "" && in.Fitness.Suspect == p.Case // a shared fault is not confirmed everywhere at once
+			return suspected || slices.Contains(in.Fitness.Host.List, p.Case)
 		}
 		moved := map[string]bool{} // instances and sync groups
 		for _, l := range s.VIPs {
@@ -151,7 +156,7 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 			to := instances[[2]string{l.Next[at].Node, l.Instance}]
 			movable := forecast.Yields(*owned) && (to.Order == nil || !to.Order.Drains())
 			if !s.Quorum { // the fault itself can cost a pair its quorum
-				if movable && !owned.Leased && len(p.Remedies) == 0 {
+				if movable && !leased && len(p.Remedies) == 0 {
 					p.fix(l.Owner, "clusterctl", "drain", l.Owner, "--local")
 				}
 				continue
@@ -161,7 +166,8 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 				p.fix("", "clusterctl", "failover", l.Instance, "--to", l.Next[at].Node)
 			}
 		}
-		if p.Case == fitness.Loss && len(moved) > 0 && len(p.On) == 1 { // quorum comes and goes
+		quorumMayEnd := p.Case == fitness.Loss && len(p.On) == 1
+		if quorumMayEnd && len(moved) > 0 && !leased {
 			p.Todo += fmt.Sprintf(". If the failover finds no quorum, run on %s: clusterctl drain %s --local", p.On[0],
 				shellescape.Quote(p.On[0]))
 		}

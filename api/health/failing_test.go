@@ -189,6 +189,10 @@ inst d2 VI_1 BACKUP prio=100 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=star
 	if !strings.Contains(got, "on d1: clusterctl drain d1 --local") || strings.Contains(got, "election") {
 		t.Error(got)
 	}
+	backup.Instances[0].Fitness.Suspect = fitness.Loss
+	if got := fmt.Sprint(health.Merge("d2", reports, apitest.Now).Problems); strings.Contains(got, "drain") {
+		t.Errorf("the backup is about to find the same fault: %s", got)
+	}
 }
 
 func TestOpeningStoreNeedsNoRepair(t *testing.T) {

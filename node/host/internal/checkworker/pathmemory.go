@@ -42,7 +42,8 @@ func (w *worker) forgetPath() {
 }
 
 func (w *worker) savePath(m pathcheck.Memory) {
-	if old := &w.pathMemory; m.Gateways == old.Gateways && m.Findings == old.Findings && slices.Equal(m.Services, old.Services) {
+	old := &w.pathMemory
+	if m.Gateways == old.Gateways && m.Findings == old.Findings && slices.Equal(m.Services, old.Services) {
 		return
 	}
 	if w.pathMemory = m; w.cfg.RunDir != "" {
