@@ -9,6 +9,8 @@
 // A question has a deadline and one answer, both bounded in size and number; they travel in pieces
 // between which state is sent. Whoever does not wait any more says so, and the answer is given up.
 //
+// While a link is in doubt, the frames are compressed; see [Streams.Compress].
+//
 // The member with the lower id dials. Who is at the other end is the business of [Config.Dial] and
 // of whoever calls [Streams.Handle]: what arrives on a connection is said by that member, whatever
 // it contains.
