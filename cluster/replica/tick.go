@@ -120,9 +120,13 @@ func (r *Replica) tellTime() error {
 
 // countElection makes a new leader's first entries count the time since its log last grew. The first one
 // starts the leases that were renewed under the previous leader.
+//
+// A gap that is longer than one election does not count. A holder may have taken it for an outage of the store,
+// and then keeps its VIPs for some seconds after that outage (without_quorum hold).
 func (r *Replica) countElection() {
 	gap := time.Duration(r.ticks-r.grownAt)*r.cfg.Tick - r.cfg.Tick
-	if r.grownAt = r.ticks; r.cfg.Volatile || gap <= 0 || gap > cluster.LeaderGap {
+	election := time.Duration(2*r.cfg.ElectionTicks) * r.cfg.Tick
+	if r.grownAt = r.ticks; r.cfg.Volatile || gap <= 0 || gap >= min(election, cluster.LeaderGap) {
 		return
 	}
 	for _, d := range []time.Duration{0, gap} {
