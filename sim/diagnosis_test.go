@@ -361,6 +361,22 @@ func TestDiagnosis(t *testing.T) {
 	}
 }
 
+// These schedules of longer searches once had a false claim.
+func TestDiagnosisRegressions(t *testing.T) {
+	t.Parallel()
+	for name, seed := range map[string]uint64{
+		"the owner's firewall closes after the takeover": 630306619189,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newSchedule(t, seed)
+			c.run(seed, func(repaired bool) { c.judge(repaired, &score{}, map[string]int{}) })
+			if len(c.wrong) > 0 {
+				t.Errorf("-schedule %d: %s", seed, c.wrong[0])
+			}
+		})
+	}
+}
+
 // decisions is everything that programs take from a diagnosis.
 func decisions(name string, reports []health.Report, ev *api.Events, now time.Time) string {
 	st := health.Merge(name, reports, now)

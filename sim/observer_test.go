@@ -103,7 +103,9 @@ func (o *observer) sample() {
 		}
 		for _, x := range now {
 			if !x.Reported && lacks(c.conditions, x) {
-				o.log(d, node.Entry{Event: x.Kind, Instance: x.Subject, Detail: x.Text, Warn: true})
+				e := node.Entry{Event: x.Kind, Instance: x.Subject, Detail: x.Text, Warn: true}
+				e.Facts.Case = x.Case
+				o.log(d, e)
 			}
 		}
 		for _, x := range c.conditions {

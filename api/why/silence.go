@@ -140,7 +140,7 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 			continue
 		}
 		switch here := e.Node == t.Node && e.Instance == t.Instance && !e.Time.After(t.Time); {
-		case e.Node == old && e.Event == node.EventVRRPMute && e.Instance == t.Instance && e.Time.Sub(t.Time) < noticeSpan,
+		case e.Node == old && e.Event == node.EventVRRPMute && e.Instance == t.Instance && mutedBefore(e, t),
 			e.Node == t.Node && e.Event == node.EventVRRPFiltered && p.sender(e) == old && p.lostAt(e, t, old) &&
 				!p.missedByOthers(t):
 			return cmp.Or(p.stallAt(old, t.Time), &p.Entries[k])
@@ -158,6 +158,17 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 		return found
 	}
 	return cmp.Or(p.absence(t, old), found)
+}
+
+// mutedBefore reports whether an owner's report that its adverts fail is early enough to explain the takeover t.
+// An owner logs within a second that its own firewall has refused an advert. That can follow a fast takeover by
+// an advert interval. It learns of other losses only from the new owner.
+func mutedBefore(mute, t node.Entry) bool {
+	missedAdverts := t.Reason == "master-down" && t.Facts.Case != vrrp.CaseNoPing
+	if missedAdverts && mute.Facts.Case == node.CaseFirewall {
+		return mute.Time.Sub(t.Time) <= time.Second
+	}
+	return mute.Time.Sub(t.Time) < noticeSpan
 }
 
 // missedByOthers reports whether the owner stopped answering the pings of another backup too. The firewall of the
