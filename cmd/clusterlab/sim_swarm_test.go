@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"os"
 	"os/exec"
 	"regexp"
 	"strconv"
@@ -19,7 +18,7 @@ import (
 func TestSwarm(t *testing.T) {
 	testenv.Heavy(t)
 	seeds := 120
-	if os.Getenv("QUORATE_SOAK") != "" {
+	if testenv.SoakTakes(0) { // the seeds are fixed, so other parts would repeat the same runs
 		seeds = coverFrom
 	}
 	out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--seeds", strconv.Itoa(seeds),
