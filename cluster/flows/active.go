@@ -132,7 +132,7 @@ func (r *Relay) reportActive(e connsync.Entry, h Heard) {
 	if r.echoes(key, e, row, read) || alone && r.redundant(e, row, s) {
 		return
 	}
-	seen := max(u.seen, r.seenAtClose(e, row, s, h.Age))
+	seen := max(u.seen, r.seenAtClose(u, row, s, h.Age))
 	wins := r.t.decide(row, s, update{e, seen}, a.self) != reject
 	if !wins && alone && r.joined {
 		r.drops.Superseded++
@@ -152,10 +152,11 @@ func (r *Relay) reportActive(e connsync.Entry, h Heard) {
 
 // seenAtClose returns the revision that a fresh close may claim without the margin of reportTakes. Right
 // after an outage, that margin would make the close look as old as the outage. The margin still
-// protects a recently reused port.
-func (r *Relay) seenAtClose(e, row connsync.Entry, s stamp, age time.Duration) int64 {
-	if row == nil || row.Closes() || !e.Closes() || age > progressStep ||
-		s.lineage == reused && s.changed > r.t.history.sweeps[0] {
+// protects a port that was reused recently or during the outage: the close may be the previous connection's.
+func (r *Relay) seenAtClose(u update, row connsync.Entry, s stamp, age time.Duration) int64 {
+	recent, missed := s.changed > r.t.history.sweeps[0], u.seen != seenUnknown && u.seen < s.changed
+	if row == nil || row.Closes() || !u.entry.Closes() || age > progressStep ||
+		s.lineage == reused && (recent || missed) {
 		return seenUnknown
 	}
 	return r.sink.sure
