@@ -75,18 +75,13 @@ func (d *Disk) Sync() {
 	}
 }
 
-// SaveSnapshot stores a snapshot atomically. The entries that it replaces are committed, even if
-// the stored commit index is older.
+// SaveSnapshot stores a snapshot atomically.
 func (d *Disk) SaveSnapshot(s *raftpb.Snapshot) {
 	at := s.GetMetadata().GetIndex()
 	if at <= d.State.Snapshot.GetMetadata().GetIndex() {
 		return
 	}
 	d.put(&replica.Save{Snapshot: s}, 1)
-	if hs := d.State.HardState; hs.GetCommit() < at {
-		d.State.HardState = &raftpb.HardState{Term: new(hs.GetTerm()), Vote: new(hs.GetVote()),
-			Commit: new(at)}
-	}
 }
 
 // Crash keeps, tears or loses the write in progress.
@@ -133,6 +128,11 @@ func (d *Disk) put(s *replica.Save, records int) {
 	}
 	if whole && s.HardState != nil {
 		d.State.HardState = s.HardState
+	}
+	// A snapshot can overtake the write of its commit index. raftstore then loads the previous snapshot, which
+	// this disk does not keep.
+	if hs, at := d.State.HardState, d.State.Snapshot.GetMetadata().GetIndex(); hs.GetCommit() < at {
+		d.State.HardState = &raftpb.HardState{Term: new(hs.GetTerm()), Vote: new(hs.GetVote()), Commit: new(at)}
 	}
 }
 
