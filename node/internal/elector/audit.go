@@ -124,10 +124,10 @@ func (i *instance) auditReply(e *Elector, ev event.PeerReply) {
 	}
 	told, answered, why := false, false, ""
 	for _, s := range ev.Seen {
-		lately := s.Answered > 0 && s.Answered <= e.now-p.last
+		lately := within(s.Answered, e.now-p.last)
 		switch {
 		case s.MAC == l.MAC || s.Own:
-			told, answered = told || s.Told > 0 && s.Told <= e.now-i.last.at, answered || lately
+			told, answered = told || within(s.Told, e.now-i.last.at), answered || lately
 		case lately:
 			e.claimed(event.Claimed{Interface: e.parent(l.Name), Addr: i.first(), MAC: s.MAC,
 				What: "reply to " + ev.From})
@@ -135,7 +135,7 @@ func (i *instance) auditReply(e *Elector, ev event.PeerReply) {
 				return // a second owner is left to the election: each announcement would move the clients
 			}
 			why = otherAnswers
-		case s.Told > 0 && s.Told <= e.now-p.last && e.isMember(s.MAC):
+		case within(s.Told, e.now-p.last) && e.isMember(s.MAC):
 			return // the same, if a switch answers ARP in its place
 		}
 	}
@@ -153,6 +153,10 @@ func (i *instance) auditReply(e *Elector, ev event.PeerReply) {
 	}
 	p.bad[ev.From] = why
 }
+
+// within reports whether something that another director saw, age ago, happened within a span of this host's
+// time. An age of 0 means never. The clocks' rates differ by up to a tenth while NTP corrects one of them.
+func within(age, span time.Duration) bool { return age > 0 && age <= span+span/8 }
 
 // otherAnswers marks a failure that is reported as EventVRRPClaimed.
 const otherAnswers = "another host"
