@@ -48,7 +48,7 @@ var siteActions = []siteAction{
 	{"server-death", combination.needsIPVS, (*combinedSite).loseServer},
 	{"session-loss", reroutes, (*combinedSite).loseSession},
 	{"route-loss", healable, (*combinedSite).loseRoute},
-	{"gateway-loss", healable, grayAction(silentGateway.limit, (*combinedSite).setGatewaySilent)},
+	{"gateway-loss", healable, (*combinedSite).loseGateway},
 	{"wrong-mtu", healable, grayAction(wrongMTU.limit, (*combinedSite).setWrongMTU)},
 	{"packet-loss", healableWithNftables, grayAction(lossyPort.limit, (*combinedSite).setLossy)},
 	{"closed-port", healable, grayAction(closedPort.limit, (*combinedSite).setPortClosed)},

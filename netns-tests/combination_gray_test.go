@@ -15,28 +15,48 @@ func healableWithNftables(c combination) bool { return healable(c) && !c.needsIP
 // in ten minutes, so later gray actions end with the backup.
 func grayAction(limit time.Duration, set func(s *combinedSite, d string, on bool)) func(*combinedSite, *rand.Rand) {
 	return func(s *combinedSite, r *rand.Rand) {
-		first := !s.file.heal
-		if s.file.heal = true; first {
-			s.judge.step("push heal on", promise{watch: restartWatch}, s.push)
-		}
-		backup := s.backup(r)
-		if s.judge.owner[s.vips()[1]] == backup { // without a sync group and preemption, it may own the other VIP
+		if !s.impairBackup(r, limit, set) || s.healed {
 			return
 		}
-		s.judge.step("impair the backup "+backup, promise{lasts: true}, func() {
-			set(s, backup, true)
-			s.comesToPrint(limit, s.owner(), "status -o json", `"code": "path.finding"`)
-		})
-		s.judge.step("repair the backup "+backup, promise{}, func() { set(s, backup, false) })
-		if !first {
-			return
-		}
+		s.healed = true
 		d := s.owner()
 		s.judge.step("wait until the backup can take over", promise{watch: 20 * time.Second}, func() {})
 		p := promise{outage: limit, to: anyOther, only: s.usedBy(d), lasts: true}
 		s.judge.step("impair the owner "+d, p.because("failed-clients", s.running()...), func() { set(s, d, true) })
 		s.judge.step("repair "+d, s.failback().because("failover-ended", s.running()...), func() { set(s, d, false) })
 	}
+}
+
+// impairBackup turns heal on, and has a fault on a backup. It reports whether there was a backup without VIPs.
+func (s *combinedSite) impairBackup(r *rand.Rand, limit time.Duration, set func(*combinedSite, string, bool)) bool {
+	if !s.file.heal {
+		s.file.heal = true
+		s.judge.step("push heal on", promise{watch: restartWatch}, s.push)
+	}
+	backup := s.backup(r)
+	if s.judge.owner[s.vips()[1]] == backup { // without a sync group and preemption, it may own the other VIP
+		return false
+	}
+	s.judge.step("impair the backup "+backup, promise{lasts: true}, func() {
+		set(s, backup, true)
+		s.comesToPrint(limit, s.owner(), "status -o json", `"code": "path.finding"`)
+	})
+	s.judge.step("repair the backup "+backup, promise{}, func() { set(s, backup, false) })
+	return true
+}
+
+// loseGateway is harmless on an owner with direct routing, because the real servers send the replies.
+func (s *combinedSite) loseGateway(r *rand.Rand) {
+	limit, set := silentGateway.limit, (*combinedSite).setGatewaySilent
+	if !s.has(lvsVIP) {
+		grayAction(limit, set)(s, r)
+		return
+	}
+	s.impairBackup(r, limit, set)
+	d := s.owner()
+	s.judge.step("wait until the backup can take over", promise{watch: 20 * time.Second}, func() {})
+	s.judge.step("impair the owner "+d, promise{watch: 2 * limit, lasts: true}, func() { set(s, d, true) })
+	s.judge.step("repair "+d, promise{}, func() { set(s, d, false) })
 }
 
 // loseRoute first waits for the minute after a move in which a notify script may be what removes a route.

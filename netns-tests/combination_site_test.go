@@ -38,6 +38,7 @@ type combinedSite struct {
 	stopServing  map[string]func() // by host
 	down         map[string]bool   // directors whose clusterd does not run
 	primary      string            // the director that serves rolePort, or ""
+	healed       bool              // it has had its automatic failover
 	demote       func()
 	judge        *siteJudge
 }
