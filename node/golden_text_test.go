@@ -198,7 +198,7 @@ func (d *director) text(a Action) []string {
 			return []string{fmt.Sprintf("tell %s that %v has yielded %s after %v", a.Of, a.Owner, a.Instance, a.Yielded)}
 		}
 		if a.Lease {
-			return []string{fmt.Sprintf("ask %s for the lease of %s, priority %d", a.Of, a.Instance,
+			return []string{fmt.Sprintf("ask the other directors for the lease of %s, priority %d", a.Instance,
 				a.Priority)}
 		}
 		if a.Priority > 0 {

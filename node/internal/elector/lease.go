@@ -34,7 +34,7 @@ type lease struct {
 	waits   time.Duration // since when it would be master if it had the lease; 0 if it would not
 	since   uint64        // the number of the first Want that named it; 0 if a previous worker sent that
 	grace   time.Duration // see policy.Lease
-	asked   string        // the holder to which the last RequestLease went
+	asked   string        // the holder at the last RequestLease
 	askNext time.Duration // no further request to that holder before this instant
 	defers  time.Duration // until then it leaves the lease to a better director that has asked for it
 }
@@ -174,7 +174,7 @@ func (e *Elector) wantLeases() {
 		if by := i.leasedBy(e); waits && by != "" && (by != l.asked || e.now >= l.askNext) &&
 			!e.leases.Unsettled {
 			l.asked, l.askNext = by, e.now+i.cfg.AdvertInt.V
-			i.peers.RequestLease(e.now, by)
+			i.peers.RequestLease(e.now)
 		}
 	}
 	changed := !slices.Equal(next.Names, was.Names) || !slices.Equal(next.Owned, was.Owned) ||
@@ -191,10 +191,10 @@ func (e *Elector) wantLeases() {
 // leaseDeferral is how long a backup leaves a lease to a better director.
 const leaseDeferral = time.Second
 
-// leaseRequested handles another director's request. A backup that won the race for the lease, but is not
-// master yet, gives it up rather than take over for a moment.
+// leaseRequested handles another director's request. A worse backup stays out of the race for the lease, or gives
+// it up if it has won, rather than take over for a moment.
 func (i *instance) leaseRequested(e *Elector, f peers.LeaseRequested) {
-	if i.m.Wants() && f.Priority > i.m.Priority() {
+	if i.m.State() == vrrp.Backup && f.Priority > i.m.Priority() {
 		i.own.lease.defers = e.now + leaseDeferral
 	}
 	i.react(e, f)

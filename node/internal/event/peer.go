@@ -95,7 +95,7 @@ type PeerQuery struct {
 	Seek bool       `json:"seek,omitempty"`
 	// Contact names a member that does not answer the asker. The receiver tries it too, see PeerReply.Missed.
 	Contact string `json:"contact,omitempty"`
-	// Lease says that the asker would be master if Of did not hold the lease.
+	// Lease says that the asker would be master if it had the lease.
 	Lease bool `json:"lease,omitempty"`
 	// Yielded is how long the asker was master before it yielded to Of just now.
 	Yielded time.Duration `json:"yielded,omitempty"`

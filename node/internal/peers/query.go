@@ -31,7 +31,7 @@ const (
 	ReachControl
 	// Audit asks all members whether they hold the VIP too, and whom they see answering for it.
 	Audit
-	// RequestLease asks the holder of a lease to step down. The reply is not used.
+	// RequestLease asks the holder of a lease to step down, and worse backups not to take it. Replies are not used.
 	RequestLease
 	// ReportYield tells the surviving master that this director was master too. The reply is not used.
 	ReportYield
@@ -151,8 +151,8 @@ func (p *Instance) Audit(now time.Duration, vip netip.Addr, seek bool) {
 func (p *Instance) CancelAudit() { p.view.cancel(&p.open[Audit]) }
 
 // RequestLease sends a RequestLease query.
-func (p *Instance) RequestLease(now time.Duration, holder string) {
-	p.ask(now, RequestLease, event.PeerQuery{Owner: p.Source, Priority: p.router.Priority(), Of: holder, Lease: true})
+func (p *Instance) RequestLease(now time.Duration) {
+	p.ask(now, RequestLease, event.PeerQuery{Owner: p.Source, Priority: p.router.Priority(), Lease: true})
 }
 
 // ReportYield tells the member that sends from survivor for how long this director was master.

@@ -33,7 +33,7 @@ func TestRepliesAreRoutedByID(t *testing.T) {
 	if found := reply(old); len(found) != 0 || len(v.pending) != 2 {
 		t.Errorf("the reply to a superseded query gave %v, and %d queries are open", found, len(v.pending))
 	}
-	a.RequestLease(0, "d2")
+	a.RequestLease(0)
 	if found := reply(last.ID); len(found) != 0 {
 		t.Errorf("the reply to another kind of query gave %v", found)
 	}
