@@ -31,8 +31,8 @@ func (s *Status) unreachable(r Report, reports []Report) Problem {
 		p.Cause = problem.Because(name, problem.Stopped, problem.Killed, problem.WorkerDied, problem.Firewall)
 	case r.Reached != "": // its adverts and ARP replies arrive
 		p.Cause.Reasons = []problem.Reason{problem.Firewall, problem.Partition}
-	case r.Echo == EchoAnswered:
-		p.Cause.Reasons = []problem.Reason{problem.Stalled, problem.Firewall} // no one command helps with both
+	case r.Echo == EchoAnswered: // a ping also passes a lossy link, or a partition that has just ended
+		p.Cause.Reasons = []problem.Reason{problem.Stalled, problem.Firewall, problem.Partition}
 	default:
 		p.Cause.Reasons = []problem.Reason{problem.HostDown, problem.LinkDown, problem.Partition, problem.Stalled,
 			problem.Firewall}
