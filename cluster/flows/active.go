@@ -154,9 +154,10 @@ func (r *Relay) reportActive(e connsync.Entry, h Heard) {
 // after an outage, that margin would make the close look as old as the outage. The margin still
 // protects a port that was reused recently or during the outage: the close may be the previous connection's.
 func (r *Relay) seenAtClose(u update, row connsync.Entry, s stamp, age time.Duration) int64 {
+	closesRow := row != nil && !row.Closes() && u.entry.Closes()
 	recent, missed := s.changed > r.t.history.sweeps[0], u.seen != seenUnknown && u.seen < s.changed
-	if row == nil || row.Closes() || !u.entry.Closes() || age > progressStep ||
-		s.lineage == reused && (recent || missed) {
+	ambiguous := s.lineage == reused && (recent || missed)
+	if !closesRow || age > progressStep || ambiguous {
 		return seenUnknown
 	}
 	return r.sink.sure
