@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -211,5 +212,46 @@ func TestMigrateKeepsEveryKey(t *testing.T) {
 	}
 	if before[cluster.KeyVIPOrders] == "" || before[cluster.KeyOrders] == "" {
 		t.Errorf("no overrides were compared: %v", before)
+	}
+}
+
+// A leader leaves its own evacuation to its successor. Two waits for a VIP that does not move would use up
+// nearly all the time that a removal has.
+func TestLeaderIsEvacuatedOnce(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	st, ms := testCluster(t, 2)
+	for i, state := range []string{"MASTER", "BACKUP"} {
+		ms[i].vrrp.set(func() {
+			ms[i].vrrp.insts = []node.InstanceStatus{{Name: "VI_1", State: state, Priority: 100 - i, Base: 100 - i,
+				VIPs: []string{"10.0.0.100/32"}}}
+		})
+	}
+	if _, _, err := ms[0].push(t, request("a", "10.0.0.100")); err != nil {
+		t.Fatal(err)
+	}
+	poll.Eventually(t, "d1 owns a VIP that d2 can take", func() error {
+		answer, err := ms[1].Move(t.Context(), api.MoveRequest{Node: "d1", DryRun: true})
+		if err == nil && len(answer.Moves) == 0 {
+			err = errors.New("a drain would move nothing")
+		}
+		return err
+	})
+	changes := (&memReplica{s: st}).Watch(cluster.KeyVIPOrders, st.rev()+1)
+	if _, err := ms[0].RemoveMember(t.Context(), "d1"); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
+	defer cancel()
+	events, err := changes.Next(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var first []node.VIPOrder
+	if err := json.Unmarshal(events[0].KV.Value, &first); err != nil {
+		t.Fatal(err)
+	}
+	if len(first) != 1 || first[0].Node != "d1" || !strings.HasSuffix(first[0].By, "@d2") {
+		t.Errorf("the first drain is %+v, want one of d1 that d2 has set", first)
 	}
 }

@@ -112,7 +112,11 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 	} else {
 		detail += ", by " + by
 	}
-	s.Overrides.Evacuate(ctx, st, m.Name, by)
+	// A leader that is asked to remove itself only hands over, and its successor starts again. There is no
+	// time for both to wait for the VIPs.
+	if handsOver := st.Status().Etcd == nil && m.ID == s.Self.ID().ID; !handsOver {
+		s.Overrides.Evacuate(ctx, st, m.Name, by)
+	}
 	// The removed member may know the outstanding join tokens, and they name it as a contact. They
 	// are revoked before the removal, so that none is left if this stops halfway, and again
 	// afterwards, in case it created more.
