@@ -150,8 +150,12 @@ func (s *Self) SetCondition(c node.Condition, what string) {
 		e.To, e.Warn, e.Detail = "over", false, "resolved: "+was.Text
 		s.Log.Info(what+" is healthy again", "was", was.Text)
 	} else {
+		report := s.Log.Error
+		if c.Remark { // it leaves the cluster HEALTHY
+			report = s.Log.Warn
+		}
 		// Log parsers written for release c5548a8c read the remedy from "todo".
-		s.Log.Error(what+" has a problem", "error", c.Text, "next", c.Todo, "todo", c.Todo)
+		report(what+" has a problem", "error", c.Text, "next", c.Todo, "todo", c.Todo)
 	}
 	s.Journal.Add(e)
 }
