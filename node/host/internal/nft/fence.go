@@ -116,7 +116,7 @@ func (f *Fence) Apply(spec FenceSpec) error {
 		l, err = d.install(spec, replace)
 	}
 	if err != nil {
-		return fmt.Errorf("nftables: %w", err)
+		return fmt.Errorf("nftables: %w", firstRefusal(err))
 	}
 	f.dialect = d
 	f.installed.Store(l)
@@ -249,4 +249,14 @@ func (f *Fence) sendIP(c command, a netip.Addr) error {
 		return ErrNoFence
 	}
 	return fmt.Errorf("cannot update the nftables fence: sending on the loopback interface failed: %w", err)
+}
+
+// firstRefusal returns the first error of a failed transaction. The kernel also refuses each later message that
+// depends on the first, which would fill the log with dozens of lines.
+func firstRefusal(err error) error {
+	var joined interface{ Unwrap() []error }
+	for errors.As(err, &joined) {
+		err = joined.Unwrap()[0]
+	}
+	return err
 }
