@@ -190,6 +190,7 @@ type host struct {
 	on       bool // power
 	ran      bool
 	filtered scenario.Filter // the state of its packet filter
+	unfenced bool            // the scenario says that it has no nftables
 	paused   bool
 	daemon   Process
 	log      *hostLog      // of its programs
@@ -355,8 +356,8 @@ func (s *session) World(c scenario.World) error {
 		h := &host{
 			s: s, guest: guests[info.Name], name: info.Name, program: w.Program(info.Name), index: i,
 			director: info.Director, server: info.Server, on: true, logged: -1,
-			results: map[string]int{},
-			ports:   map[int]*program{}, scripts: map[string]string{}, files: map[string]string{},
+			unfenced: slices.Contains(c.Unfenced, info.Name), results: map[string]int{},
+			ports: map[int]*program{}, scripts: map[string]string{}, files: map[string]string{},
 		}
 		s.hosts = append(s.hosts, h)
 		var links []int

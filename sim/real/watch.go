@@ -259,6 +259,8 @@ func (s *session) judge() {
 					delete(s.watch.pairs, key)
 					continue
 				}
+				s.noteMissingFence(a)
+				s.noteMissingFence(b)
 				since, known := s.watch.pairs[key]
 				if !known {
 					s.watch.pairs[key] = now
@@ -272,6 +274,17 @@ func (s *session) judge() {
 				}
 			}
 		}
+	}
+}
+
+// noteMissingFence is called for a host that shares a VIP with a rival. If the scenario counts on the fence
+// to end that, a guest cannot judge the rest, because its kernel has no nftables for IP.
+func (s *session) noteMissingFence(h *host) {
+	expectsFence := h.director && h.program == "" && !h.unfenced
+	deadOrHung := h.paused || !h.killed.IsZero()
+	if s.p.Backend == "uml" && expectsFence && deadOrHung {
+		s.slow = fmt.Sprintf("%s kept a VIP while its daemon was dead or hung, because uml guests have no "+
+			"nftables fence: use --backend netns", h.name)
 	}
 }
 
