@@ -33,6 +33,7 @@ type backupState struct {
 
 	// Set when downAt fires:
 	raisedPrio uint8         // ShortenTimer.Priority
+	regularAt  time.Duration // when it would have fired without ShortenTimer; 0 if it was not shortened
 	lastSign   time.Duration // the last sign of life of the MASTER, see Transition.Gap
 }
 
@@ -76,7 +77,7 @@ func (i *Instance) masterDownFired() {
 	if b.slept > 0 {
 		silence += " (this host was stalled for " + inWords(b.slept) + " of that time)"
 	}
-	b.lastSign, b.raisedPrio = b.heard, 0
+	b.lastSign, b.raisedPrio, b.regularAt = b.heard, 0, 0
 	switch {
 	case b.zeroFrom.IsValid():
 		b.lastSign = b.downBase
@@ -90,6 +91,7 @@ func (i *Instance) masterDownFired() {
 				i.prio, b.lowerPrio, b.lowerFrom, silence))
 	case b.shortened.For > 0:
 		b.lastSign, b.raisedPrio = max(b.heard, b.silentSince), b.shortened.Priority
+		b.regularAt = b.downBase + i.masterDown(i.masterInt)
 		i.claim(ReasonMasterDown, Facts{Peer: i.master, Lasted: b.slept, Case: CaseNoPing},
 			fmt.Sprintf("%v stopped answering pings, and no advert from it arrived for %s", i.master, silence))
 	case i.master.IsValid():

@@ -24,6 +24,7 @@ func (i *Instance) String() string {
 		t    timer
 	}{
 		{"down", i.backup.downAt}, {"advert", i.active.advertAt}, {"second-garp", i.active.secondAt},
+		{"regular-garp", i.active.regularAt},
 		{"lower-garp", i.active.lowerAt}, {"refresh", i.active.refreshAt}, {"preempt", i.backup.preemptAt}, {"start", i.startAt},
 	} {
 		if t.t.on {

@@ -85,6 +85,10 @@ func (i *Instance) runTimers() {
 		i.active.secondAt.clear()
 		i.announce(i.cfg.GARP.MasterRepeat)
 	}
+	if i.active.regularAt.due(i.now) {
+		i.active.regularAt.clear()
+		i.announce(i.cfg.GARP.MasterRepeat)
+	}
 	if i.active.lowerAt.due(i.now) {
 		i.active.lowerAt.clear()
 		i.announce(i.cfg.GARP.LowerPrioRepeat)

@@ -77,6 +77,9 @@ type masterState struct {
 	lowerAt   timer // the block after a lower priority was heard
 	refreshAt timer
 	resignAt  timer // the next priority 0, see Limits.Resign
+	// regularAt repeats the announcements of a fast takeover when plain VRRP would send its first ones. The network
+	// may still have been recovering from the fault.
+	regularAt timer
 
 	answers     int // adverts sent out of turn since answersFrom
 	answersFrom time.Duration

@@ -95,6 +95,9 @@ func (i *Instance) becomeMaster(r Reason, detail string) {
 	i.advertiseNow()
 	i.push(Acquire{})
 	i.announceBlock()
+	if r == ReasonMasterDown && i.backup.regularAt > i.now {
+		i.active.regularAt.set(i.backup.regularAt)
+	}
 	i.armRefresh()
 	i.armResign()
 	i.transition(Master, r, detail)

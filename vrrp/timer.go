@@ -72,7 +72,8 @@ func (i *Instance) MasterDownInterval() time.Duration { return i.masterDown(i.ma
 // After any Step it lies in the future.
 func (i *Instance) Deadline() (time.Duration, bool) {
 	var first timer
-	for _, t := range [...]*timer{&i.backup.downAt, &i.active.advertAt, &i.active.secondAt, &i.active.lowerAt, &i.active.refreshAt, &i.startAt} {
+	for _, t := range [...]*timer{&i.backup.downAt, &i.active.advertAt, &i.active.secondAt, &i.active.regularAt,
+		&i.active.lowerAt, &i.active.refreshAt, &i.startAt} {
 		if t.on && (!first.on || t.at < first.at) {
 			first = *t
 		}
