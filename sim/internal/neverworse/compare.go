@@ -3,6 +3,7 @@ package neverworse
 import (
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -50,9 +51,9 @@ type Result struct {
 // reason, the error is a scenario.Failed.
 func Compare(ours, plain *Run, replay Replay) (Result, error) {
 	c := compare(ours, plain)
-	if !c.samePhase(0) && !ours.Faults[0].metAdvert() && !plain.Faults[0].metAdvert() {
-		return Result{}, errors.New(`cannot compare this run with the plain VRRP run: their owners or ` +
-			`advert timing already differ before the first fault. Lengthen the "run" step before that ` +
+	if !c.sameAdverts(0, anyPhase) && !ours.Faults[0].metAdvert() && !plain.Faults[0].metAdvert() {
+		return Result{}, errors.New(`cannot compare this run with the plain VRRP run: their owners ` +
+			`already differ before the first fault. Lengthen the "run" step before that ` +
 			`fault so that both runs can settle`)
 	}
 	var excused []string
@@ -88,13 +89,19 @@ func (c comparison) stillDown() bool {
 	return false
 }
 
-// samePhase reports whether both worlds had the same masters with the same advert phases at a fault.
-func (c comparison) samePhase(fault int) bool {
+// Tolerances for sameAdverts. A preemption that waits for connection sync shifts the phase permanently.
+const (
+	samePhase = time.Millisecond
+	anyPhase  = time.Duration(math.MaxInt64)
+)
+
+// sameAdverts reports whether both worlds had the same masters at a fault, with advert phases within a tolerance.
+func (c comparison) sameAdverts(fault int, tolerance time.Duration) bool {
 	ours, plain := c.ours.Faults[fault].Adverts, c.plain.Faults[fault].Adverts
 	return len(ours) == len(plain) && !slices.ContainsFunc(ours, func(a Advert) bool {
 		return !slices.ContainsFunc(plain, func(b Advert) bool {
 			return a.Host == b.Host && a.VRID == b.VRID && a.IPv6 == b.IPv6 &&
-				(a.At-b.At).Abs() < time.Millisecond
+				(a.At-b.At).Abs() < tolerance
 		})
 	})
 }
@@ -103,7 +110,7 @@ func (c comparison) samePhase(fault int) bool {
 // different states, or frames were lost at random.
 func (c comparison) diverged() bool {
 	for i, f := range c.ours.Faults {
-		if _, random := f.Args.(scenario.Chance); random || !c.samePhase(i) {
+		if _, random := f.Args.(scenario.Chance); random || !c.sameAdverts(i, samePhase) {
 			return true
 		}
 	}
