@@ -287,7 +287,7 @@ func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 	case len(e.peers.Members) == 0 && i.outrankedBy(e, ev.MAC):
 		return false
 	case !e.isMember(ev.MAC):
-		return !announcement || len(e.peers.Members) > 0 || !i.inElection(e)
+		return !announcement || len(e.peers.Members) > 0 || !i.inElection(e) || i.missedElection(e)
 	case announcement:
 		return false
 	}
@@ -303,6 +303,13 @@ func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 func (i *instance) inElection(e *Elector) bool {
 	return i.peers.HearsRouter(e.now) || i.m.SendFailure() != "" || e.now-i.last.at < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V ||
 		e.now-i.peers.LastSent() < i.cfg.AdvertInt.V/20
+}
+
+// missedElection reports whether this owner has just woken from a stall and hears no other router. A successor
+// whose adverts do not arrive yields to its next advert, and nothing else would bring the clients back.
+func (i *instance) missedElection(e *Elector) bool {
+	justWoke := e.stall.ended > 0 && e.now-e.stall.ended < claimDelay
+	return justWoke && !i.peers.HearsRouter(e.now) && i.m.SendFailure() == ""
 }
 
 // outrankedBy reports whether a MAC address still sends adverts for this virtual router, with at least

@@ -187,6 +187,7 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 // stall detects that the worker did not run when an advert was due.
 type stall struct {
 	due, after time.Duration
+	ended      time.Duration // the end of the last stall of an owner
 	woke       time.Duration // the end of the last stall of an owner that the fence could silence
 }
 
@@ -209,6 +210,7 @@ func (e *Elector) reportStall() {
 	if slices.ContainsFunc(e.instances, func(i *instance) bool {
 		return i.m.State() == vrrp.Master && e.now-i.peers.LastSent() > 2*i.cfg.AdvertInt.V
 	}) {
+		e.stall.ended = e.now
 		if e.can.Fence && !e.fence.lacks {
 			e.stall.woke = e.now
 		}
