@@ -182,6 +182,7 @@ func (l *load) observe() {
 			return n.Has(l.vip) && (h.k.Frozen() || !invariant.Connected(h.d.view, l.h.d.view, n.Segment))
 		})
 	}
+	now.NoDaemon = !slices.ContainsFunc(w.hosts, func(h *Host) bool { return h.director && h.d.works() })
 	owners := 0
 	for _, h := range w.hosts {
 		if h.d.works() && h.k.Local(l.vip) {

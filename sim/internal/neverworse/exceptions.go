@@ -171,11 +171,24 @@ func (c comparison) otherMaster(k cost) (n int64) {
 			if !left || !slices.Contains(words, s.Director) || k.kind != costNotify && s.VIP != k.vip {
 				continue
 			}
-			n += k.perFailover(c.ours.slowestMasterDown(s.Director))
+			n += k.perFailover(c.ours.withoutDaemon(k, f.At) + c.ours.slowestMasterDown(s.Director))
 			break
 		}
 	}
 	return n
+}
+
+// withoutDaemon returns for how long after an instant no director could have ended an outage.
+func (w *Run) withoutDaemon(k cost, after time.Duration) (d time.Duration) {
+	if k.kind != costOutage {
+		return 0
+	}
+	for met, to := range w.loadOf(k).periods {
+		if met.NoDaemon {
+			d += max(to-max(met.From, after), 0)
+		}
+	}
+	return d
 }
 
 // strandedClient allows the time for which, from the second fault on, our client was sent to an owner

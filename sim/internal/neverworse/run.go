@@ -95,6 +95,8 @@ type Conditions struct {
 	Disturbed bool
 	// TwoOwners means that two directors with running daemons hold the VIP.
 	TwoOwners bool
+	// NoDaemon means that every daemon is dead or hung, so no director can take over.
+	NoDaemon bool
 }
 
 // at returns the conditions at an instant.
