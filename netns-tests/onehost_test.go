@@ -176,5 +176,8 @@ func TestFromOneHostToThree(t *testing.T) {
 	w.sh("rs2", "ip addr del 192.168.2.240/32 dev lo")
 	w.comesToPrint(100*time.Second, "d1", "status", "DEGRADED", "some test connections")
 	w.sh("d1", "iptables-legacy -A INPUT -p tcp --dport 80 -j DROP")
-	w.comesToPrint(80*time.Second, "d1", "status", "CRITICAL", "all test connections", "d1 MASTER")
+	w.owned(80*time.Second, "d2", vip, "d1", "d2", "d3")
+	// There is no second automatic failover within ten minutes.
+	w.sh("d2", "iptables-legacy -A INPUT -p tcp --dport 80 -j DROP")
+	w.comesToPrint(80*time.Second, "d1", "status", "CRITICAL", "all test connections", "d2 MASTER")
 }
