@@ -129,7 +129,7 @@ func (e *Elector) recipient(key vridKey, p vrrp.Packet) *instance {
 }
 
 func (i *instance) receive(e *Elector, p vrrp.Packet) {
-	awaited := i.awaitsLease(e)
+	awaited, inherited := i.awaitsLease(e), i.start.listening
 	i.rx.at, i.rx.from = e.now, p.Src
 	if r := e.routers.bySender[sender{i.key(), p.Src}]; r != nil {
 		r.received = e.now
@@ -156,6 +156,9 @@ func (i *instance) receive(e *Elector, p vrrp.Packet) {
 		i.peers.Received(e.now, p)
 		i.own.boost.extend(e.now, p.Src)
 		i.reportUnnoticedTenure(e, p.Src)
+		if inherited { // it is told at its next advert, when the cluster connections are more likely to be up
+			i.second.unnoticedBy = p.Src
+		}
 	}
 	if i.rx.refused == before.refused && i.rx.foreign == before.foreign {
 		i.hearOwner(e, p)

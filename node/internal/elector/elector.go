@@ -451,6 +451,9 @@ func (i *instance) updateDue(e *Elector) {
 		if i.m.State() == vrrp.Backup {
 			i.second.replaced = i.m.Master()
 		}
+		if i.m.State() == vrrp.Master { // its own announcements replace the report
+			i.second.unnoticedBy = netip.Addr{}
+		}
 		i.known = now
 		e.masters.changes++
 	}

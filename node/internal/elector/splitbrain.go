@@ -322,7 +322,8 @@ func (i *instance) outrankedBy(e *Elector, mac [6]byte) bool {
 }
 
 // reportUnnoticedTenure tells a returning owner that this director replaced it by fast takeover and
-// has since given the VIPs up, for example after a fault of its own.
+// has since given the VIPs up, for example after a fault of its own. It also tells the successor of a killed
+// worker that the VIPs have left this host, whose kernel may have served clients until then.
 func (i *instance) reportUnnoticedTenure(e *Elector, src netip.Addr) {
 	if src != i.second.unnoticedBy {
 		return
