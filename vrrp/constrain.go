@@ -3,7 +3,6 @@ package vrrp
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"time"
 )
 
@@ -132,25 +131,4 @@ func (d YieldTo) apply(i *Instance) {
 	i.stepDown(d.Master, ReasonHigherPriority,
 		fmt.Sprintf("priority %d from %v (this host has %d): %s", d.Priority, d.Master, i.prio, d.Evidence))
 	i.backup.evidence = d.Evidence
-}
-
-// undoYield takes over again if this router, or its sync group, has just stepped down for a MASTER that has
-// stepped down too. The report may be old, so that MASTER's priority 0 must confirm it if its adverts arrive.
-func (i *Instance) undoYield(router netip.Addr) {
-	together := []*Instance{i}
-	if i.group != nil {
-		together = i.group.members
-	}
-	yielded := func(m *Instance) bool {
-		return m.state == Backup && m.last.reason == ReasonHigherPriority && i.now-m.last.at < m.masterInt &&
-			(m.backup.evidence != "" || m.backup.zeroFrom.IsValid())
-	}
-	if i.master.IsValid() && i.master != router || !slices.ContainsFunc(together, yielded) {
-		return
-	}
-	detail := fmt.Sprintf("%v and this director both stepped down, so this director takes the VIPs back", router)
-	for _, m := range together {
-		m.pending = pendingClaim{true, ReasonPriorityZero, detail, Facts{Peer: router}}
-	}
-	i.promote()
 }

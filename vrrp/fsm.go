@@ -168,6 +168,8 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	switch {
 	case i.rx.Priority == PriorityStop:
 		i.backupHearsStop(src)
+	case i.yieldsCrossed(src):
+		i.takeBack(src)
 	case good || !i.pending.ordered() && (i.cfg.NoPreempt || i.preemptDelayed() || i.spares(src)):
 		if good {
 			i.backup.preemptAt.clear()
@@ -178,12 +180,8 @@ func (i *Instance) backupReceives(src netip.Addr) {
 		i.master, i.backup.heard = src, i.now
 		i.armDown()
 	case i.crossedTrial():
-	case src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < i.masterInt/2 && i.group == nil:
-		// It yielded to an outdated advert, and the sender may have yielded too.
-		i.claim(ReasonPreempt, Facts{Peer: src}, fmt.Sprintf(
-			"this host (priority %[1]d) stepped down because of an outdated advert, and now takes the "+
-				"VIPs back from %[3]v (priority %[2]d)",
-			i.prio, i.rx.Priority, src))
+	case i.yieldedWithin(src, i.masterInt/2):
+		i.takeBack(src)
 	default:
 		i.failTrial()
 		// Discarded: the timer runs on, and we take over when it fires.
