@@ -31,6 +31,7 @@ func exceptions() []exception {
 		{"keepalived would have had a different owner at the time of the fault", comparison.otherMaster},
 		{"keepalived would have had a different owner at the time of the fault", comparison.strandedClient},
 		{"takeover delayed by a previous fault", comparison.shiftedTimers},
+		{"takeover delayed by a previous fault", comparison.unrepairedAnnouncement},
 		{"new owner failed while the old owner was cut off", comparison.unnoticedSuccessor},
 		{"extra gratuitous ARP during a split brain", comparison.extraAnnouncements},
 	}
@@ -261,6 +262,35 @@ func (c comparison) shiftedTimers(k cost) int64 {
 		return 0
 	}
 	return k.perFailover(c.ours.slowestMasterDown(""))
+}
+
+// unrepairedAnnouncement allows the wait for a new master's second announcement, if its switch port lost the first
+// and an unfit director then did not preempt. Plain VRRP's preemption would have announced the VIP.
+func (c comparison) unrepairedAnnouncement(k cost) int64 {
+	if k.kind != costOutage {
+		return 0
+	}
+	for _, takeover := range c.ours.Journal {
+		if takeover.Kind != journal.Report || takeover.Entry.To != vrrp.Master.String() ||
+			!c.ours.portPaused(takeover.Host, takeover.At) {
+			continue
+		}
+		second := takeover.At + secondAnnouncement
+		for _, e := range c.ours.Journal {
+			if e.Entry.Event == node.EventVRRPWaits && e.At > takeover.At && e.At < second {
+				return int64(second - e.At)
+			}
+		}
+	}
+	return 0
+}
+
+// portPaused reports whether a director's switch port dropped frames at an instant.
+func (w *Run) portPaused(director string, at time.Duration) bool {
+	return slices.ContainsFunc(w.Faults, func(f Fault) bool {
+		p, ok := f.Args.(scenario.PortPause)
+		return ok && p.Host == director && f.At <= at && at <= f.At+p.For
+	})
 }
 
 // unnoticedSuccessor allows the time for which our client was left with a successor that had taken
