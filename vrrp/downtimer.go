@@ -15,6 +15,8 @@ type backupState struct {
 	slept    time.Duration // how late downAt was served, if it was postponed; see overslept
 	zeroFrom netip.Addr    // if valid, this sender's priority 0 shortened downAt
 
+	yieldedTo netip.Addr // the MASTER when this router entered BACKUP
+
 	lowerFrom netip.Addr // if valid, this sender's lower priority was discarded since downAt was armed
 	lowerSeen time.Duration
 	lowerPrio uint8

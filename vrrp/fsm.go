@@ -63,7 +63,7 @@ func (i *Instance) yieldToSender(src netip.Addr, r Reason, detail string) {
 // enterBackup waits for a full master-down interval, with the interval in force.
 func (i *Instance) enterBackup(r Reason, detail string) {
 	i.clearTimers()
-	i.backup.heard = i.now
+	i.backup.heard, i.backup.yieldedTo = i.now, i.master
 	i.armDown()
 	i.transition(Backup, r, detail)
 }

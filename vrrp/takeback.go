@@ -12,7 +12,8 @@ import (
 
 // yieldedWithin reports whether this BACKUP has just stepped down for the priority of src.
 func (i *Instance) yieldedWithin(src netip.Addr, span time.Duration) bool {
-	return src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < span
+	follows := src == i.backup.yieldedTo && src == i.master
+	return follows && i.last.reason == ReasonHigherPriority && i.now-i.last.at < span
 }
 
 // yieldsCrossed reports whether src yields to the last advert that this router sent as it stepped down. Taking
