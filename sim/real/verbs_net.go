@@ -207,6 +207,9 @@ func (h *host) filter(to scenario.Filter) error {
 // dropRule inserts or deletes a DROP rule in each address family.
 func (h *host) dropRule(insert bool, match4, match6 string) error {
 	for program, match := range map[string]string{"iptables": match4, "ip6tables": match6} {
+		if h.s.p.Backend == "uml" { // its kernel has no nftables for IP
+			program += "-legacy"
+		}
 		rule := strings.Fields(program + " -w " + map[bool]string{true: "-I ", false: "-D "}[insert] + match + " -j DROP")
 		if _, err := run(h.s.ctx, h, nil, rule...); err != nil {
 			return scenario.Cannot("%s: %v", h.name, err)
