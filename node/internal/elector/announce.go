@@ -39,6 +39,29 @@ func (e *Elector) announceFrom(l event.Link) {
 	}
 }
 
+// armAfterStall schedules announceAfterStall for each owner that was stalled long enough to have a successor.
+func (e *Elector) armAfterStall() {
+	plainVRRP := e.can == event.Can{}
+	for _, i := range e.instances {
+		if i.m.Stalled(e.now) && !plainVRRP {
+			i.second.announceAt = e.now + vrrp.CrossingTime
+			i.updateDue(e)
+		}
+	}
+}
+
+// announceAfterStall brings the clients back from a successor whose adverts do not arrive. It has yielded to this
+// owner's first advert by now. A successor that is heard gets an announcement from the election.
+func (i *instance) announceAfterStall(e *Elector) {
+	if i.second.announceAt == 0 || e.now < i.second.announceAt {
+		return
+	}
+	i.second.announceAt = 0
+	if i.m.State() == vrrp.Master && i.m.SendFailure() == "" && !i.peers.HearsRouter(e.now) {
+		i.announce(e, i.all, min(1, i.cfg.GARPMasterRepeat.V))
+	}
+}
+
 // A switch forgets a MAC address that sends nothing. Adverts refresh the address of their own interface,
 // and garp_extra_if sends periodic announcements on the others.
 

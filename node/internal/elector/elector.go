@@ -464,6 +464,9 @@ func (i *instance) updateDue(e *Elector) {
 	if at, ok := i.m.Deadline(); ok {
 		due = min(due, at)
 	}
+	if i.second.announceAt > 0 {
+		due = min(due, i.second.announceAt)
+	}
 	// These stay due until a tick has seen them, because another event may come between an instant and its tick.
 	if i.other.until > i.ticked && i.hasLeftovers() {
 		due = min(due, max(i.other.until, e.now))

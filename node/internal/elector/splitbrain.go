@@ -227,6 +227,7 @@ type secondMaster struct {
 	won            time.Duration // when it first prevailed over the latest second master
 	answeredMember time.Duration // see answersClaim
 	finished       time.Duration // see notifySecondOwner
+	announceAt     time.Duration // see announceAfterStall; 0 if nothing is due
 }
 
 // reportYield tells the surviving owner that this director was owner too. It runs before the
@@ -287,7 +288,7 @@ func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 	case len(e.peers.Members) == 0 && i.outrankedBy(e, ev.MAC):
 		return false
 	case !e.isMember(ev.MAC):
-		return !announcement || len(e.peers.Members) > 0 || !i.inElection(e) || i.missedElection(e)
+		return !announcement || len(e.peers.Members) > 0 || !i.inElection(e)
 	case announcement:
 		return false
 	}
@@ -303,13 +304,6 @@ func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 func (i *instance) inElection(e *Elector) bool {
 	return i.peers.HearsRouter(e.now) || i.m.SendFailure() != "" || e.now-i.last.at < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V ||
 		e.now-i.peers.LastSent() < i.cfg.AdvertInt.V/20
-}
-
-// missedElection reports whether this owner has just woken from a stall and hears no other router. A successor
-// whose adverts do not arrive yields to its next advert, and nothing else would bring the clients back.
-func (i *instance) missedElection(e *Elector) bool {
-	justWoke := e.stall.ended > 0 && e.now-e.stall.ended < claimDelay
-	return justWoke && !i.peers.HearsRouter(e.now) && i.m.SendFailure() == ""
 }
 
 // outrankedBy reports whether a MAC address still sends adverts for this virtual router, with at least

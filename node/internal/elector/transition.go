@@ -187,7 +187,6 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 // stall detects that the worker did not run when an advert was due.
 type stall struct {
 	due, after time.Duration
-	ended      time.Duration // the end of the last stall of an owner
 	woke       time.Duration // the end of the last stall of an owner that the fence could silence
 }
 
@@ -210,7 +209,7 @@ func (e *Elector) reportStall() {
 	if slices.ContainsFunc(e.instances, func(i *instance) bool {
 		return i.m.State() == vrrp.Master && e.now-i.peers.LastSent() > 2*i.cfg.AdvertInt.V
 	}) {
-		e.stall.ended = e.now
+		e.armAfterStall()
 		if e.can.Fence && !e.fence.lacks {
 			e.stall.woke = e.now
 		}
