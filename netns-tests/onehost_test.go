@@ -177,7 +177,7 @@ func TestFromOneHostToThree(t *testing.T) {
 	w.comesToPrint(100*time.Second, "d1", "status", "DEGRADED", "some test connections")
 	w.sh("d1", "iptables-legacy -A INPUT -p tcp --dport 80 -j DROP")
 	w.owned(80*time.Second, "d2", vip, "d1", "d2", "d3")
-	// There is no second automatic failover within ten minutes.
+	// A move that does not help clients is undone.
 	w.sh("d2", "iptables-legacy -A INPUT -p tcp --dport 80 -j DROP")
-	w.comesToPrint(80*time.Second, "d1", "status", "CRITICAL", "all test connections", "d2 MASTER")
+	w.comesToPrint(80*time.Second, "d1", "status", "CRITICAL", "all test connections", "d1 MASTER", "was undone")
 }
