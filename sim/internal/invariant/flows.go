@@ -89,6 +89,9 @@ func reliablyLinked(a, b *Host) bool {
 // settled is how long a connection may take to reach the other kernels.
 const settled = time.Second
 
+// rediscovered is how long that takes if its report was lost: net.ipv4.vs.sync_refresh_period.
+const rediscovered = 10*time.Second + settled
+
 // unequal describes a difference between the directors' connections, or returns "".
 func (j *Checker) unequal(list []*Host) string {
 	first := list[0]
@@ -128,8 +131,13 @@ func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
 	}
 	// A close from before the owner took over may be one that no other director has seen.
 	since, _ := j.history.Since(vip, func(held []string) bool { return len(held) == 1 && held[0] == owner.Name() })
+	// A connection that was opened without a daemon counts as lost at the takeover. If it outlasts the successor, the
+	// audit of the counters or the kernel's next report finds it.
+	restart := owner.routed.decidingSince
+	regained := restart < since && j.world.Now()-since < rediscovered
 	for _, c := range owner.Flows() {
 		switch o, ok := h.Flow(c.Client, c.Virtual); {
+		case !ok && regained && !c.Injected && c.Synced <= restart:
 		case !due(c) || !c.SyncedEstablished || !c.Active:
 		case !h.balancesTo(c): // expire_nodest_conn has dropped it, and the director is unfit
 		case !ok || o.Server != c.Server:
