@@ -33,8 +33,9 @@ type routedHost struct {
 	vips          []netip.Addr // that conf announces
 	worker        *Services
 	decidingSince time.Duration
-	tables        int // the length of the IPVS history
-	ordered       int // its length when the real servers were last known to be in order
+	joinedAt      time.Duration // the sync group
+	tables        int           // the length of the IPVS history
+	ordered       int           // its length when the real servers were last known to be in order
 	sessionAt     time.Duration
 	preferred     []netip.Addr
 }
@@ -100,7 +101,8 @@ func (j *Checker) Balanced(h *Host, e ipvs.Entry, f kernel.Flow, t wire.TCP) {
 	case t.Flags&(wire.FIN|wire.RST) != 0:
 		c.closedBy, c.closedAt = h, j.world.Now()
 		// A close that is reported late cannot be told from that of an earlier connection with the same ports.
-		c.dropped = !slices.Contains(j.conns.group, h)
+		// Just after an outage, it can still wait behind a lost proposal, with a revision from before the outage.
+		c.dropped = !slices.Contains(j.conns.group, h) || c.closedAt-h.routed.joinedAt < settled
 	default:
 		if !c.known[h] {
 			if c.known[h] = true; len(c.known) > 1 && !f.Injected {
@@ -168,6 +170,11 @@ func (j *Checker) sampleConns() {
 		group = nil
 	}
 	if !slices.Equal(group, s.group) {
+		for _, h := range group {
+			if !slices.Contains(s.group, h) {
+				h.routed.joinedAt = now
+			}
+		}
 		s.group, s.changedAt = slices.Clone(group), now
 	}
 	s.list = slices.DeleteFunc(s.list, func(c *conn) bool {
