@@ -61,6 +61,7 @@ func (d *daemon) wantAgain() {
 		if lost := m.nobodyLeads(); lost != m.leases.lost {
 			m.leases.lost = lost
 			d.lease(holder.Lost{Is: lost})
+			d.w.check.Look()
 		}
 	}
 	d.w.after(time.Second, d.wantAgain)

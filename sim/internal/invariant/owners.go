@@ -173,9 +173,7 @@ func (j *Checker) Look() {
 		if !h.Director {
 			continue
 		}
-		if _, unavailable := h.Leases(); unavailable {
-			h.leaselessUntil = j.world.Now() + afterOutage
-		}
+		h.noteOutage(j.world.Now())
 	}
 	if len(j.conns.group) > 0 && !mesh(j.conns.group) {
 		j.conns.changedAt = j.world.Now()
@@ -281,6 +279,24 @@ func (j *Checker) bound(vip netip.Addr, a, b *Host) time.Duration {
 // again (docs/failover.md). A killed daemon no longer knows that it had none.
 const afterOutage = 3 * time.Second
 
+// afterRestart is how long an owner that restarts during an outage of the store assumes that it continues: 7 s, on
+// a clock that may be slow. Otherwise an upgrade would leave a VIP without an owner for the rest of the outage.
+const afterRestart = 7700 * time.Millisecond
+
+// noteOutage records until when the director may own VIPs without a lease.
+func (h *Host) noteOutage(now time.Duration) {
+	_, unavailable := h.Leases()
+	switch store := h.Store(); {
+	case unavailable:
+		h.leaselessUntil, h.outageStore = now+afterOutage, store
+	case store != nil && h.outageStore != nil:
+		if store != h.outageStore {
+			h.restartedUntil = now + afterRestart
+		}
+		h.outageStore = nil
+	}
+}
+
 // checkLease checks S2 for a new pair. The configuration may leave a VIP to plain VRRP while leases
 // are unavailable.
 func (j *Checker) checkLease(p pair) {
@@ -296,6 +312,9 @@ func (j *Checker) checkLease(p pair) {
 		name := conf.Instances[i].Name
 		unavailable := j.world.Now() < h.leaselessUntil
 		if !conf.Cluster.Leases(name) || unavailable && conf.Cluster.LeaseLost(name) == config.WithoutQuorumVRRP {
+			return
+		}
+		if j.world.Now() < h.restartedUntil && conf.Cluster.LeaseLost(name) != config.WithoutQuorumRelease {
 			return
 		}
 	}

@@ -97,6 +97,8 @@ type Host struct {
 	routed   routedHost
 
 	leaselessUntil time.Duration // see afterOutage
+	outageStore    Store         // the run of the store that found leases unavailable, while they are
+	restartedUntil time.Duration // see afterRestart
 }
 
 // Describe summarizes the host's state.
