@@ -81,7 +81,8 @@
 // half-open ones if reading its IPVS table takes more than 0.6 s. A failover can lose a persistence
 // template that changed in the last two seconds, or while the backup's cluster worker was down. With
 // active-active VIPs, a stray ACK, a reused port or a close during an outage of sync can keep a closed
-// connection in the tables until it times out.
+// connection in the tables until it times out. If a connection's last refresh was lost with a worker, its copies
+// can expire about 8 s before the owner's entry.
 //
 // The table keeps a closed connection for at least 135 s, so it fills up above about 15,000 new connections per
 // second. A director drops updates when 200,000 are waiting.

@@ -92,6 +92,10 @@ const settled = time.Second
 // rediscovered is how long that takes if its report was lost: net.ipv4.vs.sync_refresh_period.
 const rediscovered = 10*time.Second + settled
 
+// unrepaired is how much earlier a copy may expire if its refresh was lost with a worker. The scan that follows
+// leaves such a copy alone, because the table's clock is not more accurate than that (maxLag in cluster/flows).
+const unrepaired = 8 * time.Second
+
 // unequal describes a difference between the directors' connections, or returns "".
 func (j *Checker) unequal(list []*Host) string {
 	first := list[0]
@@ -143,6 +147,7 @@ func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
 		case !ok || o.Server != c.Server:
 			return fmt.Sprintf("%s has no IPVS entry for the connection from %v to %v (real server %v)",
 				h.Name(), c.Client, c.Virtual, c.Server)
+		case c.Synced <= restart && c.Until-o.Until <= unrepaired:
 		case o.Until < c.Until && !c.Injected && c.Synced >= since:
 			return fmt.Sprintf("on %s, the connection from %v to %v expires %v earlier than on the VIP's owner",
 				h.Name(), c.Client, c.Virtual, (c.Until - o.Until).Round(time.Second))
