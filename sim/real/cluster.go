@@ -47,6 +47,7 @@ const (
 type acked struct {
 	id         string
 	generation int64
+	unchanged  bool // the generation had this content already, so the history does not name the push
 }
 
 // generation is what a push means to the hosts.
@@ -197,7 +198,7 @@ func (p *push) Write(b []byte) (int, error) {
 		}
 		p.s.set(func() {
 			if !slices.ContainsFunc(p.s.acked, func(a acked) bool { return a.id == p.id }) {
-				p.s.acked = append(p.s.acked, acked{p.id, step.Generation})
+				p.s.acked = append(p.s.acked, acked{p.id, step.Generation, step.Result == "unchanged"})
 			}
 			if p.s.committed.of != p.id {
 				p.s.committed = commit{p.id, p.began, p.s.fabric.now()}
@@ -426,7 +427,7 @@ func (s *session) storeWrong() (wrong []string) {
 	}
 	var newest int64
 	for _, a := range promised {
-		if newest = max(newest, a.generation); !strings.Contains(history, `"`+a.id+`"`) {
+		if newest = max(newest, a.generation); !a.unchanged && !strings.Contains(history, `"`+a.id+`"`) {
 			wrong = append(wrong, fmt.Sprintf("%s was acknowledged but is missing from the history on %s",
 				a.id,
 				up[0].name))

@@ -20,3 +20,16 @@ func TestUnknownOutcome(t *testing.T) {
 		}
 	}
 }
+
+// A push that changes nothing gets no entry in the history, which is no loss.
+func TestUnchangedPushIsNotExpectedInHistory(t *testing.T) {
+	for result, want := range map[string]bool{"unchanged": true, "active": false} {
+		p := &push{s: &session{fabric: newFabric(nil)}, id: "push-1"}
+		if _, err := p.Write([]byte(`{"result":"` + result + `","generation":2}` + "\n")); err != nil {
+			t.Fatal(err)
+		}
+		if got := p.s.acked; len(got) != 1 || got[0].unchanged != want {
+			t.Errorf("%s: acknowledged as %+v", result, got)
+		}
+	}
+}
