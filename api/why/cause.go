@@ -140,6 +140,9 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 			is(problem.Firewall, problem.Partition)
 			text = "it kept running, but traffic between it and " + t.Node + " passed in one direction only. " +
 				"Either a firewall or the network dropped the rest"
+		} else if p.stoppedListening(t) {
+			is(problem.Firewall, problem.Partition)
+			text = "it kept running, but the network or a firewall cut it off from " + t.Node
 		}
 	case e.Event == node.EventVRRPConflict:
 		is(problem.Rejected)

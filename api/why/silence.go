@@ -86,9 +86,20 @@ func (p *past) filteredDuring(lost, t node.Entry) *node.Entry {
 	})
 }
 
+const twoAdverts = 2500 * time.Millisecond
+
+// stoppedListening reports whether the new owner left the election so soon after the fast takeover t that it
+// cannot know whether the old owner's adverts still arrived.
+func (p *past) stoppedListening(t node.Entry) bool {
+	return t.Facts.Case == vrrp.CaseNoPing && slices.ContainsFunc(p.whole, func(e node.Entry) bool {
+		left := e.Event == node.EventVRRPFault || e.Event == node.EventVRRPStop
+		soon := e.Time.After(t.Time) && e.Time.Sub(t.Time) < twoAdverts
+		return left && soon && e.Node == t.Node && e.Instance == t.Instance
+	})
+}
+
 // oneWay reports whether adverts still passed between the two owners at the takeover t.
 func (p *past) oneWay(t node.Entry, old string) bool {
-	const twoAdverts = 2500 * time.Millisecond
 	end := t.Time.Add(twoAdverts)
 	if back := p.between(old, t.Time, t.Time.Add(undoneSpan), func(e node.Entry) bool {
 		return e.Event == node.EventClusterNoQuorum && e.To == "over"
