@@ -80,6 +80,8 @@ func TestModel(t *testing.T) {
 		468,  // a template is rerouted while its former owner is cut off with a refresh in its queue
 		3557, // a VIP leaves a cut-off owner briefly, and the other owner closes a connection
 		7902, // a close is lost, and the port is reused just before the VIP moves
+
+		63030664591, // a template is rerouted on a new owner, whose worker restarts before the claim
 	} {
 		t.Run("", func(t *testing.T) { play(t, s) })
 	}
@@ -217,8 +219,8 @@ func (m *model) move(v netip.Addr) {
 // spoil has something go wrong.
 func (m *model) spoil() {
 	if m.calm {
-		for v, d := range m.owner {
-			if d == nil {
+		for _, v := range []netip.Addr{vip, vip6} {
+			if m.owner[v] == nil {
 				m.move(v)
 			}
 		}
@@ -238,8 +240,8 @@ func (m *model) spoil() {
 		}
 		m.loosen()
 		d.crash()
-		for v, o := range m.owner {
-			if o == d {
+		for _, v := range []netip.Addr{vip, vip6} {
+			if m.owner[v] == d {
 				m.owner[v] = nil
 				m.after(time.Second, func() { m.move(v) })
 			}

@@ -353,7 +353,11 @@ func (r *Relay) lookUpOwners(replaced bool) {
 			}
 		}
 		if mine && (a.lostAt != 0 || a.unsure) {
-			r.dropStale(a, func(i *item) bool { return r.outlasts(i) || alike(r.t.row(i.entry), i.entry) })
+			r.dropStale(a, func(i *item) bool {
+				// A scan repairs a connection that is dropped by mistake, but not a template.
+				uncontestedTemplate := a.lostAt == 0 && i.entry.IsTemplate()
+				return uncontestedTemplate || r.outlasts(i) || alike(r.t.row(i.entry), i.entry)
+			})
 			r.pace.distrust(r.now, r.t) // the other owner's own entries have no margin
 		}
 		if mine && !a.mine {
