@@ -365,7 +365,8 @@ func TestDiagnosis(t *testing.T) {
 func TestDiagnosisRegressions(t *testing.T) {
 	t.Parallel()
 	for name, seed := range map[string]uint64{
-		"the owner's firewall closes after the takeover": 630306619189,
+		"the owner's firewall closes after the takeover":      630306619189,
+		"a firewall closes, and the successor loses its link": 630306635847,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newSchedule(t, seed)
@@ -427,30 +428,5 @@ func TestDiagnosisIgnoresText(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// The owner's firewall closes, and its successor loses its link before the owner's next advert.
-func TestFirewallStaysSuspectAfterBriefTakeover(t *testing.T) {
-	t.Parallel()
-	const seed = 630306635847
-	c, explained := newSchedule(t, seed), 0
-	c.run(seed, func(repaired bool) {
-		if !repaired {
-			return
-		}
-		_, ev := c.ask(c.w.Host("d1").d)
-		for _, e := range ev.Entries {
-			if e.Event != node.EventVRRPMaster || e.Node != "d1" {
-				continue
-			}
-			explained++
-			if story, err := why.Takeover(ev, e); err != nil || !slices.Contains(story.Cause.Reasons, problem.Firewall) {
-				t.Errorf("the takeover is explained by %+v, %v", story, err)
-			}
-		}
-	})
-	if explained == 0 {
-		t.Error("d1 never took over")
 	}
 }

@@ -51,6 +51,8 @@ type Story struct {
 	// Route and Changes are set for a VIP that is announced by BGP, see [ExplainRoute].
 	Route   *health.RouteLine `json:"route,omitempty"`
 	Changes []node.Entry      `json:"route_changes,omitempty"`
+
+	mayHaveStayed string // like Stayed, if the journals do not show that this director is still running
 }
 
 // DuringStall reports whether the second owner held the VIP while Stayed was stalled.
@@ -111,7 +113,8 @@ func Annotate(st *health.Status, ev *api.Events) {
 			continue
 		}
 		// A journal may lag behind the status, or have lost the move.
-		if t := s.Transition; t.To == "MASTER" && t.Node == l.Owner || t.From == "MASTER" && (s.Stayed == l.Owner || GaveWay(t)) {
+		stayed := s.Stayed == l.Owner || l.Owner != "" && s.mayHaveStayed == l.Owner
+		if t := s.Transition; t.To == "MASTER" && t.Node == l.Owner || t.From == "MASTER" && (stayed || GaveWay(t)) {
 			l.Cause, l.Because, l.From = s.Cause, s.Because, s.From
 		}
 	}
@@ -191,6 +194,7 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 			s.Stayed, start, former, left = other, took, other, nil
 			s.Root = cmp.Or(p.silenced(took, other), beginning(es, took))
 		case master:
+			s.mayHaveStayed = other
 			s.Unseen = append(s.Unseen, "whether "+other+" still holds the VIP (its last logged state "+
 				"is MASTER); check with clusterctl status")
 		}
