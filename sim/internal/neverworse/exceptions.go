@@ -266,8 +266,9 @@ func (c comparison) shiftedTimers(k cost) int64 {
 
 // unrepairedAnnouncement allows the wait for a new master's second announcement, if its switch port lost the first
 // and an unfit director then did not preempt. Plain VRRP's preemption would have announced the VIP.
+// That only holds for unicast adverts.
 func (c comparison) unrepairedAnnouncement(k cost) int64 {
-	if k.kind != costOutage {
+	if k.kind != costOutage || !c.ours.unicast(k.vip) {
 		return 0
 	}
 	for _, takeover := range c.ours.Journal {

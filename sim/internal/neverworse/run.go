@@ -149,6 +149,18 @@ func (w *Run) balances(vip netip.Addr) bool {
 	return false
 }
 
+// unicast reports whether the instance of a VIP has unicast peers.
+func (w *Run) unicast(vip netip.Addr) bool {
+	for _, c := range w.Configs {
+		for _, i := range c.Instances {
+			if len(i.UnicastPeers) > 0 && i.Has(vip) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // slowestMasterDown is the longest time that another director waits for master's adverts.
 func (w *Run) slowestMasterDown(master string) (d time.Duration) {
 	for name, c := range w.Configs {
