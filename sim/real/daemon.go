@@ -252,9 +252,12 @@ func (h *host) start() error {
 }
 
 // started waits for every daemon that a verb has started, and counts time from when the first of
-// them took part.
+// them took part. The next run counts from the one with the shortest master-down timer, because a scenario's times
+// assume the phase of that one's adverts.
 func (s *session) started() {
 	first, last, began := time.Duration(-1), time.Duration(0), time.Now()
+	var best *host
+	var bestAt time.Duration
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, h := range s.hosts {
@@ -267,6 +270,9 @@ func (s *session) started() {
 			defer mu.Unlock()
 			if first < 0 || at < first {
 				first = at
+			}
+			if best == nil || s.bound(h) < s.bound(best) {
+				best, bestAt = h, at
 			}
 			last = max(last, at)
 			h.logged = -1
@@ -282,7 +288,7 @@ func (s *session) started() {
 		s.tooFarApart(h, last-first)
 	}
 	s.set(func() { s.mark = first })
-	s.from = first
+	s.from = bestAt
 }
 
 // tooSlow notes that a killed daemon was started in time to be back before anybody missed it, and

@@ -185,6 +185,7 @@ type host struct {
 	member   bool             // of the cluster
 	torn     bool             // its last write, when its power fails
 	ports    map[int]*program // of it
+	gateway  netip.Addr       // of a real server behind NAT
 	tables   []weights        // of a director, as they changed
 	cards    []*card
 	on       bool // power

@@ -44,9 +44,11 @@ func (s *session) probe() {
 		}
 		var list []question
 		for _, h := range s.hosts {
+			// A guest has no fence, so it is only silent while it waits for a CPU.
+			mayFence := h.director && h.program == "" && h.guest == nil
 			for _, c := range h.cards {
 				for _, vip := range s.vips {
-					if h.program != "" || !h.director || !h.on || !c.up || !slices.Contains(s.watch.has[c], vip) {
+					if !mayFence || !h.on || !c.up || !slices.Contains(s.watch.has[c], vip) {
 						delete(s.watch.missed, asked{c, vip})
 						continue
 					}

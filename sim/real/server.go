@@ -22,8 +22,7 @@ type program struct {
 	end func()
 }
 
-// readyServer is what the administrator of a real server does for direct routing, and starts its
-// programs: the service's address on lo, which ARP does not tell of.
+// readyServers sets up the real servers of a configuration, and starts their programs.
 func (s *session) readyServers(c *config.Config) error {
 	for _, v := range c.VirtualServers {
 		for _, at := range v.Servers() {
@@ -31,8 +30,7 @@ func (s *session) readyServers(c *config.Config) error {
 			if h == nil {
 				continue
 			}
-			if err := h.AddAddress("lo", v.Addr.V.String()+"/32"); err != nil &&
-				!errors.Is(err, unix.EEXIST) {
+			if err := h.prepareReplies(c, v.Addr.V); err != nil {
 				return err
 			}
 			if h.ports[port] != nil {
