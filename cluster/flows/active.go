@@ -1,6 +1,7 @@
 package flows
 
 import (
+	"bytes"
 	"maps"
 	"net/netip"
 	"slices"
@@ -239,6 +240,23 @@ func (r *Relay) restore(key []byte, u update, row connsync.Entry, s stamp, read 
 	if !sticks(e) && (injected.server != e.Server() || injected.closed != e.Closes()) {
 		a.repair(e, false)
 		a.setGuard(key, guard{r.now + reportTakes, e.Server(), e.Closes()})
+	}
+}
+
+// restoreQueued calls restore for the reports that came before the first table. The previous worker may have
+// overwritten their entries just before it ended.
+func (r *Relay) restoreQueued() {
+	var overwritten []*item
+	r.rest.items.each(func(i *item) {
+		if row, s := r.t.lookUp(i.entry); row != nil && r.outranks(i, row, s) && i.past.seen != seenUnknown {
+			overwritten = append(overwritten, i)
+		}
+	})
+	// The order of the index differs from run to run.
+	slices.SortFunc(overwritten, func(a, b *item) int { return bytes.Compare(a.entry, b.entry) })
+	for _, i := range overwritten {
+		row, s := r.t.lookUp(i.entry)
+		r.restore(appendKey(nil, i.entry), update{i.entry, i.past.seen}, row, s, i.at)
 	}
 }
 

@@ -50,6 +50,7 @@ func TestActiveModel(t *testing.T) {
 	}
 	t.Run("a restarted worker replays a close and a reuse", func(t *testing.T) { playActive(t, 592) })
 	t.Run("a director rejoins with an old close of a reused port", func(t *testing.T) { playActive(t, 63030663317) })
+	t.Run("a worker overwrites a close and then restarts", func(t *testing.T) { playActive(t, 63030665241) })
 }
 
 func playActive(t *testing.T, seed uint64) {

@@ -231,6 +231,7 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 				a.filter(func(i *item) bool { return r.news(i) && (!i.peeked || r.trustsPeek(a)) })
 				a.peeking = false
 			}
+			r.restoreQueued()
 			r.adoptEarly()
 		}
 		r.checkResumed()
