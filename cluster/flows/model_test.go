@@ -82,6 +82,7 @@ func TestModel(t *testing.T) {
 		7902, // a close is lost, and the port is reused just before the VIP moves
 
 		63030664591, // a template is rerouted on a new owner, whose worker restarts before the claim
+		63030670533, // a VIP leaves a cut-off owner briefly, and the port of an unconfirmed close is reused
 	} {
 		t.Run("", func(t *testing.T) { play(t, s) })
 	}

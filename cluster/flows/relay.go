@@ -92,6 +92,7 @@ type address struct {
 	forgotten bool          // no instance moves it any more
 	since     time.Duration // it is here, or is not
 	earlier   time.Duration // the previous value of since
+	leftAt    time.Duration // when it left, if it has returned before it was released; otherwise 0
 	lostAt    time.Duration // somebody else has claimed it since; 0: nobody has
 	claimedAt time.Duration // by this director, and it has not got it yet
 	grantedAt time.Duration // this director's last claim
@@ -320,7 +321,9 @@ func (r *Relay) settle(h Host) {
 			}
 			// As a second owner, this kernel has restarted timers without the margin, unknown to the other.
 			a.missed = a.missed || a.here && !a.mine
-			a.earlier = a.since
+			if a.earlier, a.leftAt = a.since, 0; here && !a.released {
+				a.leftAt = a.since
+			}
 			a.here, a.since, a.released, a.lostAt, a.claimedAt = here, r.now, false, 0, 0
 			if a.unsure {
 				a.unsure, a.lostAt = false, r.now
@@ -352,6 +355,11 @@ func (r *Relay) lookUpOwners(replaced bool) {
 			} else {
 				a.lostAt = r.now
 			}
+		}
+		if a.leftAt != 0 && v.Owner != r.self && v.Epoch > a.table.Epoch {
+			// Another director had it in between. Even a close from before may be outdated, by a reuse of the port.
+			r.dropStale(a, func(i *item) bool { return i.at > a.leftAt || r.t.row(i.entry) == nil })
+			a.leftAt, a.unread = 0, true
 		}
 		if mine && (a.lostAt != 0 || a.unsure) {
 			r.dropStale(a, func(i *item) bool {
