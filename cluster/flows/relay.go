@@ -92,7 +92,7 @@ type address struct {
 	forgotten bool          // no instance moves it any more
 	since     time.Duration // it is here, or is not
 	earlier   time.Duration // the previous value of since
-	leftAt    time.Duration // when it left, if it has returned before it was released; otherwise 0
+	oldUntil  time.Duration // queued reports up to this time date from an earlier stay here; 0: none do
 	lostAt    time.Duration // somebody else has claimed it since; 0: nobody has
 	claimedAt time.Duration // by this director, and it has not got it yet
 	grantedAt time.Duration // this director's last claim
@@ -321,8 +321,8 @@ func (r *Relay) settle(h Host) {
 			}
 			// As a second owner, this kernel has restarted timers without the margin, unknown to the other.
 			a.missed = a.missed || a.here && !a.mine
-			if a.earlier, a.leftAt = a.since, 0; here && !a.released {
-				a.leftAt = a.since
+			if a.earlier = a.since; here && !a.released {
+				a.oldUntil = a.since
 			}
 			a.here, a.since, a.released, a.lostAt, a.claimedAt = here, r.now, false, 0, 0
 			if a.unsure {
@@ -356,11 +356,6 @@ func (r *Relay) lookUpOwners(replaced bool) {
 				a.lostAt = r.now
 			}
 		}
-		if a.leftAt != 0 && v.Owner != r.self && v.Epoch > a.table.Epoch {
-			// Another director had it in between. Even a close from before may be outdated, by a reuse of the port.
-			r.dropStale(a, func(i *item) bool { return i.at > a.leftAt || r.t.row(i.entry) == nil })
-			a.leftAt, a.unread = 0, true
-		}
 		if mine && (a.lostAt != 0 || a.unsure) {
 			r.dropStale(a, func(i *item) bool {
 				// A scan repairs a connection that is dropped by mistake, but not a template.
@@ -371,10 +366,14 @@ func (r *Relay) lookUpOwners(replaced bool) {
 		}
 		if mine && !a.mine {
 			a.filter(r.stillRefreshes)
+			r.dropEarlierStay(a, v)
 			if !a.here && r.now >= r.releaseAt(a) { // the log was slow, and its rows may be newer than the reports
 				r.dropStale(a, func(i *item) bool { return r.t.row(i.entry) == nil })
 			}
 			a.grantedAt = r.now
+		}
+		if a.reading && v.Epoch != a.table.Epoch { // the scan may have listed entries that the other director replaces
+			a.reading, a.unread = false, true
 		}
 		if !a.here && !v.Released && v.Owner != "" && v.Owner != r.self {
 			a.unread = false // that director's kernel counts
@@ -401,6 +400,17 @@ func (r *Relay) dropStale(a *address, keep func(*item) bool) {
 			p.items = slices.DeleteFunc(p.items, func(i *item) bool { return !keep(i) })
 		}
 	}
+}
+
+// dropEarlierStay runs when a claim is granted. If another director's claim came in between, even a close from
+// an earlier stay may be outdated, by a reuse of the port. A scan finds the closes that were not.
+func (r *Relay) dropEarlierStay(a *address, granted VIP) {
+	if a.oldUntil != 0 && granted.Epoch > a.came.Epoch+1 {
+		before := r.drops.Stale
+		r.dropStale(a, func(i *item) bool { return i.at > a.oldUntil || r.t.row(i.entry) == nil })
+		a.unread = a.unread || r.drops.Stale > before
+	}
+	a.oldUntil = 0
 }
 
 // dropSuperseded runs when this director rejoins its group. If a VIP has left meanwhile and another
