@@ -166,6 +166,24 @@ func graySeeds(usual int64) (first, n uint64) {
 	return testenv.SoakSeeds(n) + 1, n
 }
 
+func playDisturbances(t *testing.T, seed uint64) *grayRun {
+	r := newGrayRun(t, seed)
+	r.noise = []float64{0, 0.02}[seed%2]
+	for range 1 + r.dice.IntN(4) {
+		r.disturb()
+	}
+	r.run(45 * time.Second)
+	return r
+}
+
+// The first probe after an outage of all directors is lost by chance.
+func TestOneLostProbeMovesNothing(t *testing.T) {
+	t.Parallel()
+	if r := playDisturbances(t, 52504545331); len(r.wrong) > 0 {
+		t.Errorf("%s\n%s", r.wrong[0], &r.script)
+	}
+}
+
 // No VIP is moved automatically from an owner that serves, or that is no worse than the others.
 func TestNoNeedlessHealing(t *testing.T) {
 	t.Parallel()
@@ -173,12 +191,7 @@ func TestNoNeedlessHealing(t *testing.T) {
 	first, n := graySeeds(100)
 	moves, failed := 0, 0
 	for seed := first; seed < first+n && failed < 10; seed++ {
-		r := newGrayRun(t, seed)
-		r.noise = []float64{0, 0.02}[seed%2]
-		for range 1 + r.dice.IntN(4) {
-			r.disturb()
-		}
-		r.run(45 * time.Second)
+		r := playDisturbances(t, seed)
 		if moves += len(r.moves); len(r.wrong) > 0 {
 			t.Errorf("-schedule %d: %s\n%s", seed, r.wrong[0], &r.script)
 			failed++

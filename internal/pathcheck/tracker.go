@@ -26,7 +26,7 @@ const (
 	burst = 3
 	// confirmAfter is the shortest time between a loss and the burst. It is longer than a failover takes.
 	confirmAfter = 10 * time.Second
-	// recheckAfter is when one more attempt follows a burst that has found a service down. It fits into rateLimit.
+	// recheckAfter is when one more attempt follows a probe that has found a service down. It fits into rateLimit.
 	recheckAfter = 3 * time.Second
 	// maxTargets limits the services of one round.
 	maxTargets = 8
@@ -68,6 +68,8 @@ type Tracker struct {
 	unsent  []*target     // those whose last probe could not be sent, up to maxReported
 	samples []*target     // see Probes
 	round   time.Duration // the last Pick
+	// roomToRecheck says that two attempts for each service fit into rateLimit.
+	roomToRecheck bool
 }
 
 type attempt struct {
@@ -95,6 +97,7 @@ type losses struct {
 	bad               int // probes with a loss
 	dead, good        int // attempts of the latest probes in a row that lost everything, or nothing
 	refused, returned bool
+	rechecks          bool // the next probe follows after recheckAfter
 	lastBurst         time.Duration
 }
 
@@ -136,6 +139,7 @@ func (t *Tracker) Pick(now time.Duration, targets iter.Seq2[netip.AddrPort, bool
 	}
 	t.unsent = slices.DeleteFunc(t.unsent, func(x *target) bool { return x.listed != now })
 	t.sent = slices.DeleteFunc(t.sent, func(a attempt) bool { return now-a.at >= interval })
+	t.roomToRecheck = 2*services <= rateLimit
 	room := math.MaxInt
 	if services <= rateLimit { // more services cannot all be probed within the limit
 		room = rateLimit - len(t.sent)
@@ -205,6 +209,8 @@ func (t *Tracker) Record(now time.Duration, r Result) {
 	if r.Owner != x.owner && !x.down() { // the failover explains the losses
 		t.clear(x)
 	}
+	// An outage may have ended since the last probe, so one lost attempt does not show that it lasts.
+	unconfirmed := false
 	if x.owner = r.Owner; r.Accepted == r.Sent {
 		if x.good += r.Sent; x.good >= clearAfter || x.down() || !x.expected {
 			t.clear(x)
@@ -218,12 +224,15 @@ func (t *Tracker) Record(now time.Duration, r Result) {
 		if x.dead += r.Sent; r.Accepted > 0 {
 			x.dead = 0
 		}
-		if x.down() && !wasDown && x.worked {
+		unconfirmed = wasDown && x.worked && !x.rechecks && t.roomToRecheck
+		if x.rechecks = unconfirmed || x.down() && !wasDown && x.worked; x.rechecks {
 			x.due = now + recheckAfter
 		}
 		x.good, x.refused, x.returned = 0, r.Refused > 0, r.Returned == r.Sent
 	}
-	x.worked, x.probedAt = x.worked || r.Accepted > 0, now
+	if x.worked = x.worked || r.Accepted > 0; !unconfirmed {
+		x.probedAt = now
+	}
 	x.expected = x.expected || x.worked
 }
 
