@@ -168,7 +168,7 @@ func (s *replica[M]) claim(lease clientv3.LeaseID, was int64) bool {
 	key := s.leaderKey
 	value := s.secret.seal(key, nil, strconv.AppendUint(nil, s.cfg.Self.ID, 10))
 	resp, err := s.ask(s.ctx, []clientv3.Cmp{written(key, was)},
-		ops(clientv3.OpPut(key, string(value), clientv3.WithLease(lease))), s.tail())
+		ops(clientv3.OpPut(key, string(value), clientv3.WithLease(lease))), s.tail(tailEntries))
 	if err != nil {
 		return false
 	}

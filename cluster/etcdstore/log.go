@@ -64,15 +64,20 @@ type parts struct {
 	Count  int    `json:"count"`
 }
 
-// tailEntries is how many entries are read at a time.
-const tailEntries = 16
+const (
+	// tailEntries is how many entries are read at a time.
+	tailEntries = 16
+	// A volatile log has up to 10,000 entries after its snapshot. While they have at most smallEntry bytes,
+	// smallEntries are read at a time.
+	smallEntry, smallEntries = 8 << 10, 128
+)
 
 // tail reads what follows the position: see follow.
-func (s *replica[M]) tail() []clientv3.Op {
+func (s *replica[M]) tail(entries int64) []clientv3.Op {
 	at := s.At.Index
 	end := clientv3.GetPrefixRangeEnd(s.access.Prefix + keyLog)
 	return ops(clientv3.OpGet(s.key(keyLog, at), clientv3.WithKeysOnly()),
-		clientv3.OpGet(s.key(keyLog, at+1), clientv3.WithRange(end), clientv3.WithLimit(tailEntries)),
+		clientv3.OpGet(s.key(keyLog, at+1), clientv3.WithRange(end), clientv3.WithLimit(entries)),
 		clientv3.OpGet(s.leaderKey), clientv3.OpGet(s.access.Prefix+keyLayout))
 }
 
@@ -141,8 +146,8 @@ func (s *replica[M]) Barrier(ctx context.Context) error {
 
 // advance applies everything that was acknowledged before the call. The caller holds the turn.
 func (s *replica[M]) advance(ctx context.Context) error {
-	for {
-		resp, err := s.ask(ctx, nil, s.tail(), nil)
+	for entries := int64(tailEntries); ; {
+		resp, err := s.ask(ctx, nil, s.tail(entries), nil)
 		if err != nil {
 			return err
 		}
@@ -152,6 +157,11 @@ func (s *replica[M]) advance(ctx context.Context) error {
 		}
 		if err != nil || !more {
 			return err
+		}
+		large := slices.ContainsFunc(resp.Responses[1].GetResponseRange().GetKvs(),
+			func(kv *mvccpb.KeyValue) bool { return len(kv.GetValue()) > smallEntry })
+		if entries = tailEntries; s.volatile != nil && !large {
+			entries = smallEntries
 		}
 	}
 }
@@ -276,7 +286,7 @@ func (s *replica[M]) append(ctx context.Context, batch []*proposal) error {
 		kvs = append(kvs, &mvccpb.KeyValue{Key: []byte(key), Value: sealed})
 		p.sent++
 	}
-	resp, err := s.ask(ctx, ifs, writes, s.tail())
+	resp, err := s.ask(ctx, ifs, writes, s.tail(tailEntries))
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -24,6 +25,8 @@ type volatile struct {
 	was    bool  // this member has been in the log; for who has the turn, as what follows
 	lost   int   // so often in a row the log did not lead on from the snapshot
 	head   int64 // revision of the head that was used last
+
+	replayed atomic.Bool // this member has reached the end of the log since it last took a snapshot
 }
 
 const (
@@ -65,6 +68,7 @@ func (s *replica[M]) settle(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
 		v.was, v.lost = true, 0
+		v.replayed.Store(true)
 	case errors.Is(err, errBehind):
 		v.lost++
 		err = errPatience
@@ -89,6 +93,7 @@ func (s *replica[M]) resume(ctx context.Context, useless bool) error {
 	}
 	s.mu.Lock()
 	s.At, s.secret = position{}, now
+	s.volatile.replayed.Store(false)
 	s.mu.Unlock()
 	switch {
 	case epoch > now.epoch:

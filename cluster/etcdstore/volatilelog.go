@@ -202,7 +202,7 @@ func (l *Log[M]) keep() {
 		case <-time.After(time.Second):
 		}
 		l.mu.Lock()
-		in, epoch := l.hasQuorum() && l.At.Rev > 0, l.secret.epoch
+		in, epoch := l.hasQuorum() && l.volatile.replayed.Load(), l.secret.epoch
 		if in != l.joined {
 			l.joined = in
 			l.tell()

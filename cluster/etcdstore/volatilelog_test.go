@@ -203,3 +203,43 @@ func testLogLimits(t *testing.T, version string) {
 		return try()
 	})
 }
+
+// slowKeys takes as long for each entry as a distant etcd does.
+type slowKeys struct{ *cluster.Keyspace }
+
+func (k slowKeys) Apply(e cluster.Entry) (any, error) {
+	time.Sleep(15 * time.Millisecond)
+	return k.Keyspace.Apply(e)
+}
+
+// A member that has the snapshot, but not yet the entries after it, has not joined.
+func TestJoinsAfterReplay(t *testing.T) {
+	t.Parallel()
+	const entries = 200
+	l := newLab(t, etcdtest.Config{}, 2)
+	a := l.members[0].second()
+	l.put(a, "/0")
+	for k := 1; k < entries; k++ {
+		entry := cluster.Command{Txn: write(fmt.Sprint("/", k), "")}.Encode()
+		if _, err := a.propose(t.Context(), kindCommand, entry, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	fresh := func() slowKeys { return slowKeys{cluster.NewKeyspace(cluster.HistoryLimit{}, nil)} }
+	b, err := OpenLog(l.members[1].store, "second", fresh, fresh)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = b.Close() })
+	poll.Eventually(t, "the second member joins", func() error {
+		if !b.Joined() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	b.View(func(k slowKeys) {
+		if n := len(k.Range("")); n != entries {
+			t.Errorf("it joined with %d of %d keys", n, entries)
+		}
+	})
+}
