@@ -378,6 +378,18 @@ func TestDiagnosisRegressions(t *testing.T) {
 	}
 }
 
+// A backup that is cut off takes over. The journals show that the owner had no fault.
+func TestIsolatedBackupIsTheCause(t *testing.T) {
+	t.Parallel()
+	for _, seed := range []uint64{630306672499, 630306676231, 630306670483} {
+		c, total := newSchedule(t, seed), score{}
+		c.run(seed, func(repaired bool) { c.judge(repaired, &total, map[string]int{}) })
+		if total.exact != 1 || len(c.wrong) > 0 {
+			t.Errorf("-schedule %d: %d exact causes, want 1; false claims: %q", seed, total.exact, c.wrong)
+		}
+	}
+}
+
 // decisions is everything that programs take from a diagnosis.
 func decisions(name string, reports []health.Report, ev *api.Events, now time.Time) string {
 	st := health.Merge(name, reports, now)

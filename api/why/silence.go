@@ -168,7 +168,7 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 	if p.heardElsewhere(t, old) {
 		return found
 	}
-	return cmp.Or(p.absence(t, old), found)
+	return cmp.Or(p.absence(t, old), p.isolated(t, old), found)
 }
 
 // mutedBefore reports whether an owner's report that its adverts fail is early enough to explain the takeover t.
