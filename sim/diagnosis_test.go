@@ -365,8 +365,9 @@ func TestDiagnosis(t *testing.T) {
 func TestDiagnosisRegressions(t *testing.T) {
 	t.Parallel()
 	for name, seed := range map[string]uint64{
-		"the owner's firewall closes after the takeover":      630306619189,
-		"a firewall closes, and the successor loses its link": 630306635847,
+		"the owner's firewall closes after the takeover":          630306619189,
+		"a firewall closes, and the successor loses its link":     630306635847,
+		"a firewall closes on a director that asks for the lease": 445,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newSchedule(t, seed)

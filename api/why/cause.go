@@ -143,7 +143,7 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 			is(problem.Firewall, problem.Partition)
 			text = "it kept running, but traffic between it and " + t.Node + " passed in one direction only. " +
 				"Either a firewall or the network dropped the rest"
-		} else if p.stoppedListening(t) {
+		} else if p.stoppedListening(t) || p.onlyClaimed(t, old) {
 			is(problem.Firewall, problem.Partition)
 			text = "it kept running, but the network or a firewall cut it off from " + t.Node
 		}

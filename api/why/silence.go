@@ -98,6 +98,23 @@ func (p *past) stoppedListening(t node.Entry) bool {
 	})
 }
 
+// onlyClaimed reports whether old had just asked for the lease before the takeover t. It did not become
+// MASTER, so no further adverts could show whether traffic still passed in one direction.
+func (p *past) onlyClaimed(t node.Entry, old string) (only bool) {
+	master := false
+	for _, e := range p.whole {
+		switch {
+		case !isState(e) || e.Instance != t.Instance || !e.Time.Before(t.Time):
+		case e.Node == old:
+			master = e.To == "MASTER"
+			only = only && !master
+		case outranked(e):
+			only = p.sender(e) == old && !master
+		}
+	}
+	return only
+}
+
 // oneWay reports whether adverts still passed between the two owners at the takeover t.
 func (p *past) oneWay(t node.Entry, old string) bool {
 	end := t.Time.Add(twoAdverts)
