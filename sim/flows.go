@@ -205,7 +205,7 @@ func (f *sharing) act(a flows.Action) {
 	case flows.Scan:
 		f.fromChecker(injectTakes, func() flows.Event {
 			entries, count := f.complete(d.k.Dump())
-			return flows.Heard{Entries: entries, Count: count, Scanned: true, ScanEnd: a.ID}
+			return flows.Heard{Entries: entries, Count: count, Scanned: true, ScanID: a.ID, ScanEnd: a.ID}
 		})
 	case flows.Count:
 		f.fromChecker(2*injectTakes, func() flows.Event {

@@ -54,6 +54,8 @@ type Heard struct {
 	Position uint64 `json:",omitempty"`
 	// Scanned marks entries from a Scan. They have their remaining time as timeout.
 	Scanned bool `json:",omitempty"`
+	// ScanID is the ID of that Scan, or zero if it is unknown.
+	ScanID uint64 `json:",omitempty"`
 	// ScanEnd is the ID of a Scan that has ended, with ScanFailed if it could not read everything.
 	ScanEnd    uint64 `json:",omitempty"`
 	ScanFailed bool   `json:",omitempty"`

@@ -84,6 +84,7 @@ func TestModel(t *testing.T) {
 		63030664591, // a template is rerouted on a new owner, whose worker restarts before the claim
 		63030670533, // a VIP leaves a cut-off owner briefly, and the port of an unconfirmed close is reused
 		63030672163, // during a scan, the former owner claims the VIP to report a reuse of a port
+		63030672575, // the entries of a peek arrive after a scan has replaced it
 	} {
 		t.Run("", func(t *testing.T) { play(t, s) })
 	}

@@ -17,7 +17,8 @@ func (r *Relay) heard(h Heard) {
 		r.audit.trafficAt = r.now
 	}
 	m, from := connsync.Entries(h.Entries, h.Count), r.newSource(h.Age, h.Scanned)
-	for e := m.Next(); e != nil; e = m.Next() {
+	replaced := h.ScanID != 0 && h.ScanID != r.scan.id // its entries may predate what the kernel was given since
+	for e := m.Next(); e != nil && !replaced; e = m.Next() {
 		switch e, ok := e.Clean(); {
 		case !ok || h.Scanned && !r.discovers(e):
 		case r.active.has(e):

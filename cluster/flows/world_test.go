@@ -503,7 +503,7 @@ func (d *director) scan(id uint64) {
 	if d.scanned == nil {
 		d.scanned = map[string]uint32{}
 	}
-	h := Heard{Scanned: true, ScanEnd: id}
+	h := Heard{Scanned: true, ScanID: id, ScanEnd: id}
 	for _, key := range slices.Sorted(maps.Keys(d.kernel)) {
 		if c, has := d.has(key); has {
 			d.scanned[key] = c.Mark

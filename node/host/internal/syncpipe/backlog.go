@@ -134,6 +134,6 @@ func (h *backlog) rewind() {
 	h.taken, h.sent, h.ahead, h.waiting = 0, 0, 0, h.size
 	for k := range h.list {
 		c := &h.list[k].conns
-		c.ScanEnd, c.ScanFailed, c.Marker = 0, false, 0
+		c.ScanID, c.ScanEnd, c.ScanFailed, c.Marker = 0, 0, false, 0
 	}
 }

@@ -19,7 +19,7 @@ func (p *pipe) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		p.forwardAt(b, count, flows.Heard{Position: journal.Position()})
+		p.forward(b, count, flows.Heard{Position: journal.Position()})
 		p.forwardMarker(p.conns.Marked())
 		if count > busyRead && len(b) < readSize/2 {
 			pulse.Sleep(ctx, batchDelay)
@@ -28,12 +28,8 @@ func (p *pipe) read(ctx context.Context) error {
 }
 
 // forward queues kernel entries for the cluster worker, except those that no other director needs.
-func (p *pipe) forward(b []byte, count int, scanned bool) {
-	p.forwardAt(b, count, flows.Heard{Scanned: scanned})
-}
-
-// forwardAt is forward, and adds the entries to h.
-func (p *pipe) forwardAt(b []byte, count int, h flows.Heard) {
+// It adds them to h.
+func (p *pipe) forward(b []byte, count int, h flows.Heard) {
 	scanned := h.Scanned
 	h.Entries = make([]byte, 0, len(b))
 	var renewed flows.Inject

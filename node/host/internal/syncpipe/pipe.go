@@ -190,7 +190,7 @@ func (p *pipe) left(vips []netip.Addr) {
 					closed.Entries, closed.Count = connsync.AppendEntry(closed.Entries, e), closed.Count+1
 				}
 			}
-			p.forward(half.Entries, half.Count, false)
+			p.forward(half.Entries, half.Count, flows.Heard{})
 			p.renew(closed)
 		})
 	}()

@@ -347,7 +347,7 @@ func TestActiveVIP(t *testing.T) {
 		time.Sleep(650 * time.Millisecond)
 		p.housekeep()
 	}
-	p.forward(closed, 1, false)
+	p.forward(closed, 1, flows.Heard{})
 	if got := p.heard.next().conns.Seen; got != 7 {
 		t.Errorf("the report has revision %d, want 7", got)
 	}

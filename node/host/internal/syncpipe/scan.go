@@ -46,7 +46,7 @@ func (p *pipe) scanOnce(ctx context.Context) {
 		return p.heard.waiting > scanAhead
 	}
 	err := p.conns.Dump(ctx, func(b []byte, count int) {
-		p.forward(b, count, true)
+		p.forward(b, count, flows.Heard{Scanned: true, ScanID: id})
 		for pause() && ctx.Err() == nil {
 			pulse.Sleep(ctx, retryDelay)
 		}

@@ -47,6 +47,9 @@ func TestScanWaitsForTheReader(t *testing.T) {
 				p.mu.Lock()
 				for b := p.heard.next(); b != nil; b = p.heard.next() {
 					read, last = read+b.conns.Count, b.conns
+					if last.Count > 0 && last.ScanID != 4 {
+						t.Errorf("entries have the scan ID %d, want 4", last.ScanID)
+					}
 					p.heard.took(b.seq)
 				}
 				p.mu.Unlock()
@@ -64,7 +67,7 @@ func TestMarker(t *testing.T) {
 	p.known.Store(workertest.FlowServices(t, oneService))
 	p.receive(supervisor.Flows{Probe: &flows.Probe{ID: 7}})
 	p.forwardMarker(0)
-	p.forward(connTo(t, 1, "10.0.0.100:80", "10.0.0.1:80", 3), 1, false)
+	p.forward(connTo(t, 1, "10.0.0.100:80", "10.0.0.1:80", 3), 1, flows.Heard{})
 	p.forwardMarker(1)
 	if first, second := p.heard.next().conns, p.heard.next().conns; first.Count != 1 || second.Marker != 7 {
 		t.Errorf("the relay hears %+v and %+v", first, second)
