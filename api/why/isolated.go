@@ -42,6 +42,7 @@ func (p *past) otherFault(t node.Entry, old string, from, to time.Time) bool {
 		ofHost := isStart(e) || e.Event == node.EventLinkDown || e.Event == node.EventVRRPLapse ||
 			e.Event == node.EventVRRPFiltered || e.Event == node.EventVRRPMute
 		ofOthers := e.Event == node.EventClusterNoQuorum || isState(e) && e.Instance == t.Instance && e.Time.Before(to)
-		return ofHost && (e.Node == old || e.Node == t.Node) || ofOthers && e.Node != t.Node
+		onEitherOwner := e.Node == old || e.Node == t.Node
+		return ofHost && onEitherOwner || ofOthers && e.Node != t.Node
 	}) != nil
 }

@@ -114,7 +114,10 @@ func Annotate(st *health.Status, ev *api.Events) {
 		}
 		// A journal may lag behind the status, or have lost the move.
 		stayed := s.Stayed == l.Owner || l.Owner != "" && s.mayHaveStayed == l.Owner
-		if t := s.Transition; t.To == "MASTER" && t.Node == l.Owner || t.From == "MASTER" && (stayed || GaveWay(t)) {
+		t := s.Transition
+		ownerTookOver := t.To == "MASTER" && t.Node == l.Owner
+		secondOwnerLeft := t.From == "MASTER" && (stayed || GaveWay(t))
+		if ownerTookOver || secondOwnerLeft {
 			l.Cause, l.Because, l.From = s.Cause, s.Because, s.From
 		}
 	}
