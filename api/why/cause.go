@@ -135,7 +135,7 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 		is(problem.Killed)
 	case e.Event == node.EventClusterNoQuorum && e.Node == t.Node:
 		is(problem.Partition)
-		c.Peer, text = old, "the network cut it off from "+old+", which kept the VIP"
+		c.Peer, text = old, "the network cut it off from "+old+", which kept running"
 	case e.Event == node.EventClusterNoQuorum:
 		is(problem.Partition)
 		c.Peer, text = t.Node, "it kept running, but the network cut it off from "+t.Node
