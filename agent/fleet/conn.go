@@ -26,7 +26,11 @@ func Dialer(timeout time.Duration) *net.Dialer {
 
 // Listen opens the port of this member.
 func Listen(ctx context.Context, address string) (net.Listener, error) {
-	return (&net.ListenConfig{KeepAliveConfig: keepAlive, Control: tune}).Listen(ctx, "tcp", address)
+	cfg := net.ListenConfig{KeepAliveConfig: keepAlive, Control: tune}
+	// Go listens with Multipath TCP by default, whose sockets refuse the options of tune. A kernel without it
+	// runs modprobe first, while this director's leases are running out.
+	cfg.SetMultipathTCP(false)
+	return cfg.Listen(ctx, "tcp", address)
 }
 
 func tune(_, _ string, c syscall.RawConn) error { return errors.Join(endDead(c), mss.Limit(c)) }

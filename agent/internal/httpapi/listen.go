@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/agent/internal/auth"
@@ -69,12 +71,12 @@ func (s *Server) accept(ctx context.Context, wg *sync.WaitGroup, l net.Listener,
 			continue
 		}
 		g := s.Gate.Conns.Add(nowait.Conn(c))
-		wg.Go(func() { s.handshake(ctx, g, q) })
+		wg.Go(func() { s.handshake(ctx, c, g, q) })
 	}
 }
 
 // handshake runs the TLS handshake and hands the connection to the owner of its protocol.
-func (s *Server) handshake(ctx context.Context, g *inbound.Conn, q queues) {
+func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q queues) {
 	cfg := identity.ServerTLS(s.Self.ID().Cert) // for each connection, because the key can change
 	isBrowser := false
 	cfg.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -95,6 +97,7 @@ func (s *Server) handshake(ctx context.Context, g *inbound.Conn, q queues) {
 		return
 	}
 	if isBrowser {
+		allowPauses(tcp)
 		q.dashboard.conns.Push(ctx, c)
 		return
 	}
@@ -103,6 +106,9 @@ func (s *Server) handshake(ctx context.Context, g *inbound.Conn, q queues) {
 	m, known := s.Gate.Recognise(g, cs)
 	// Some clients do not use ALPN.
 	isHTTP := cs.NegotiatedProtocol == identity.ProtoHTTP || cs.NegotiatedProtocol == ""
+	if isHTTP {
+		allowPauses(tcp)
+	}
 	if k, _ := identity.PeerKey(cs); !known && isHTTP && s.Auth.RoleOfKey(k) != api.Anybody {
 		s.Gate.Conns.Identify(g, k, true)
 		q.known.Push(ctx, c)
@@ -128,6 +134,18 @@ func (s *Server) handshake(ctx context.Context, g *inbound.Conn, q queues) {
 		q.known.Push(ctx, c)
 	default:
 		q.unknown.Push(ctx, c)
+	}
+}
+
+// allowPauses lifts the TCP_USER_TIMEOUT of fleet.Listen, which also ends a connection whose client has stopped
+// reading, as a pager does. The kernel's own limits still apply.
+func allowPauses(c net.Conn) {
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
+		return
+	}
+	if raw, err := tcp.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, 0) })
 	}
 }
 
