@@ -35,6 +35,9 @@ var walTable = crc32.MakeTable(crc32.Castagnoli)
 // cutTornTail removes an incomplete last record from the newest file of the log and returns how
 // many bytes of it there were.
 func cutTornTail(path string) (int64, error) {
+	if endsCleanly(path) {
+		return 0, nil
+	}
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return 0, err
@@ -58,6 +61,33 @@ func cutTornTail(path string) (int64, error) {
 	// file.
 	err = errors.Join(f.Truncate(int64(good)), f.Truncate(size), f.Sync(), f.Close())
 	return cut, err
+}
+
+// endsCleanly reports whether a file certainly needs no repair. That is the usual case, in which a restart
+// should not allocate memory for megabytes of preallocated zeros.
+func endsCleanly(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || info.Size()%8 != 0 {
+		return false
+	}
+	const step = 64 << 10
+	used := info.Size()
+	for chunk := make([]byte, step); used > step; used -= step {
+		if _, err := f.ReadAt(chunk, used-step); err != nil || lastNonZero(chunk) > 0 {
+			break
+		}
+	}
+	b := make([]byte, used)
+	if _, err := f.ReadAt(b, 0); err != nil {
+		return false
+	}
+	good, err := endOfLog(b)
+	return err == nil && good >= lastNonZero(b)
 }
 
 // endOfLog returns where the last complete record ends. It fails if what follows is not merely the
