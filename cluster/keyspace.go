@@ -10,6 +10,7 @@ import (
 type Keyspace struct {
 	*Machine
 	rules Rules // nil: everything may be written
+	cost  int   // see ReplayCost
 }
 
 var _ StateMachine = (*Keyspace)(nil)
@@ -19,12 +20,13 @@ func NewKeyspace(limit HistoryLimit, rules Rules) *Keyspace {
 	if limit == (HistoryLimit{}) {
 		limit = DefaultHistory()
 	}
-	return &Keyspace{NewMachineHistory(limit), rules}
+	return &Keyspace{Machine: NewMachineHistory(limit), rules: rules}
 }
 
 // Apply implements StateMachine. The result is that of Machine.Execute.
 func (k *Keyspace) Apply(e Entry) (any, error) {
 	c, err := k.read(e)
+	k.cost = k.costOfRules(c.Txn)
 	if err != nil {
 		return nil, err
 	}
@@ -33,6 +35,28 @@ func (k *Keyspace) Apply(e Entry) (any, error) {
 		return err, nil //nolint:nilerr // a refusal is a result that all members have alike
 	}
 	return result, nil
+}
+
+// ReplayCost estimates the work of judging the last applied entry, which a restart repeats until a snapshot
+// covers it. The unit is one byte of configuration to unpack and hash.
+func (k *Keyspace) ReplayCost() int { return k.cost }
+
+func (k *Keyspace) costOfRules(t Txn) (cost int) {
+	const (
+		perJSONByte  = 8       // the rules decode the new value and the old one
+		perStoredKey = 2 << 10 // a push decodes the header of each stored generation
+	)
+	if k.rules == nil {
+		return 0
+	}
+	for _, op := range t.Then {
+		if _, ok := GenerationNumber(op.Key); ok && IsPacked(op.Value) {
+			cost += PackedSize(op.Value) + perStoredKey*len(k.keys)
+		} else {
+			cost += perJSONByte * len(op.Value)
+		}
+	}
+	return cost
 }
 
 // Check implements StateMachine.

@@ -53,9 +53,17 @@ func (r *Replica) apply(ents []*raftpb.Entry) {
 	}
 }
 
+// costly is a state machine whose entries can take longer to apply than their size suggests.
+type costly interface{ ReplayCost() int }
+
+var _ costly = (*cluster.Keyspace)(nil)
+
 // execute hands a committed command to the state machine, and the outcome to who has proposed it.
 func (r *Replica) execute(e *raftpb.Entry) {
 	result, err := r.state.Apply(r.entry(nil, e.GetData()))
+	if m, ok := r.state.(costly); ok {
+		r.logBytes += m.ReplayCost()
+	}
 	if err != nil {
 		r.skip(e, err)
 	} else if failed, ok := result.(error); ok {

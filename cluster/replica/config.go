@@ -26,7 +26,8 @@ type Config struct {
 	Jitter func(n int) int
 	// NoQuorumAfter: Lost is true once no leader was known for so long.
 	NoQuorumAfter time.Duration
-	// SnapshotEvery applied entries, or SnapshotBytes of them, make a snapshot.
+	// SnapshotEvery applied entries, or SnapshotBytes of them, make a snapshot. An entry also counts
+	// with its cluster.Keyspace.ReplayCost, which limits how long a restart takes.
 	SnapshotEvery uint64
 	SnapshotBytes int
 	// KeepEntries, but not more than a quarter of SnapshotBytes, stay in memory before a snapshot.

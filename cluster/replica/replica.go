@@ -22,7 +22,7 @@ type Replica struct {
 
 	applied, snapIndex uint64
 	termSeen           uint64 // highest term of an applied entry
-	logBytes           int    // applied since the last snapshot
+	logBytes           int    // applied since the last snapshot, including their ReplayCost
 
 	now        time.Duration
 	tickAt     time.Duration // of the next tick
