@@ -28,7 +28,7 @@ func Dialer(timeout time.Duration) *net.Dialer {
 func Listen(ctx context.Context, address string) (net.Listener, error) {
 	cfg := net.ListenConfig{KeepAliveConfig: keepAlive, Control: tune}
 	// Go listens with Multipath TCP by default, whose sockets refuse the options of tune. A kernel without it
-	// runs modprobe first, while this director's leases are running out.
+	// may run modprobe first, while this director's leases are running out.
 	cfg.SetMultipathTCP(false)
 	return cfg.Listen(ctx, "tcp", address)
 }

@@ -69,6 +69,7 @@ type Config struct {
 	// SnapshotEvery, 10,000: applied entries between snapshots.
 	SnapshotEvery uint64
 	// SnapshotBytes, 64 MiB: as much log makes a snapshot as well, since all of it is in memory.
+	// With Rules, each entry also counts with its cluster.Keyspace.ReplayCost.
 	SnapshotBytes int
 	// KeepEntries, 5,000, but not more than a quarter of SnapshotBytes: entries before a snapshot
 	// that stay in memory, so that a member that was away for a short time is sent those and not

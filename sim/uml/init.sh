@@ -48,7 +48,7 @@ else
 fi <"$dir/modules"
 
 # While a Go program is busy, its runtime wakes a thread every 20 µs, which is less than a wakeup costs here. This
-# slack halves a lab's context switches. All processes inherit it, and real-time threads ignore it.
+# slack reduces a lab's context switches. All processes inherit it, and real-time threads ignore it.
 echo 2000000 >/proc/self/timerslack_ns
 
 echo uml >/proc/sys/kernel/hostname
