@@ -114,8 +114,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {
 		return "", scenario.Failed(`%s had an outage of %v on %v; the scenario expects "outage%v" (plus `+
-			`this backend's tolerance)`,
-			h.name, l.outage(now).Round(time.Millisecond), l.vip, b)
+			`this backend's tolerance); unanswered requests: %d`,
+			h.name, l.outage(now).Round(time.Millisecond), l.vip, b, l.unanswered(now))
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
 		return "", errors.New("\"lost\" counts connections, so the \"load\" line needs a port: use \"load " +

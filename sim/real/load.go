@@ -32,6 +32,7 @@ type load struct {
 	open    []question    // asked and not answered, oldest first; those before an answered one are given up
 	server  string
 	longest time.Duration // since the last fault
+	skipped int           // requests since the last fault that were still open when a later one was answered
 	gaps    []sim.Span
 	conn    net.PacketConn
 
@@ -189,6 +190,7 @@ func (l *load) answered(now time.Duration, n uint64, server string) {
 		l.longest = max(l.longest, gap)
 		l.gaps = append(l.gaps, sim.Span{From: now - gap, To: now, What: "no answer"})
 	}
+	l.skipped += at
 	l.open = slices.Delete(l.open, 0, at+1)
 	l.last, l.server = now, server
 }
@@ -203,6 +205,15 @@ func (l *load) gap(now time.Duration) time.Duration {
 
 // outage is the longest pause since the last fault, a present one included.
 func (l *load) outage(now time.Duration) time.Duration { return max(l.longest, l.gap(now)) }
+
+// unanswered counts the requests since the last fault that have had no answer. If an outage has none, the
+// answers were only late.
+func (l *load) unanswered(now time.Duration) int {
+	if l.gap(now) == 0 {
+		return l.skipped
+	}
+	return l.skipped + len(l.open)
+}
 
 func (s *session) outages() map[string]time.Duration {
 	s.watch.Lock()

@@ -99,7 +99,7 @@ func (w *watcher) reset() {
 	}
 	for _, l := range w.loads {
 		l.longest, l.lost, l.reasons, l.marked = 0, 0, nil, l.s.fabric.now()
-		l.opened = 0
+		l.opened, l.skipped = 0, 0
 		for _, c := range l.held {
 			if c.open {
 				l.opened++
