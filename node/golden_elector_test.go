@@ -79,6 +79,8 @@ func (d *director) electorVerb(c *command) bool {
 				l.Trying = true
 			} else if a.Key == "master" {
 				l.Masters = a.Vals
+			} else if a.Key == "deleted" {
+				l.Deleted = append(l.Deleted, netip.MustParsePrefix(a.Vals[0]))
 			} else if p := netip.MustParsePrefix(a.Key); p.Addr().Is6() {
 				l.Addrs6 = append(l.Addrs6, p)
 			} else {

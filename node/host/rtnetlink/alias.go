@@ -3,9 +3,11 @@ package rtnetlink
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/config"
+	"quorate/node"
 	"quorate/node/host/internal/neigh"
 	"quorate/node/host/internal/nft"
 )
@@ -101,3 +103,28 @@ func SolicitationAt(to [6]byte, mac net.HardwareAddr, from, vip netip.Addr) ([]b
 
 // MulticastMAC returns the MAC address of a multicast group.
 func MulticastMAC(a netip.Addr) [6]byte { return neigh.MulticastMAC(a) }
+
+// Passed is what an interface was before addresses went that no reading saw: it had those in was,
+// in now and those that are gone. ok is false if there are none of the last.
+//
+// Deprecated: the interface may never have been in that state. Set node.Link.Deleted instead.
+func Passed(was, now node.Link, gone []netip.Prefix) (between node.Link, ok bool) {
+	had := map[netip.Prefix]bool{}
+	for _, p := range slices.Concat(was.Addrs, was.Addrs6, now.Addrs, now.Addrs6) {
+		had[p] = true
+	}
+	between = now
+	between.Addrs, between.Addrs6 = slices.Clone(now.Addrs), slices.Clone(now.Addrs6)
+	for _, p := range gone {
+		if had[p] {
+			continue
+		}
+		had[p], ok = true, true
+		if p.Addr().Is4() {
+			between.Addrs = append(between.Addrs, p)
+		} else {
+			between.Addrs6 = append(between.Addrs6, p)
+		}
+	}
+	return between, ok
+}

@@ -226,29 +226,6 @@ func (l *Links) deleted(u netlink.AddrUpdate) {
 // GoneLimit bounds what is remembered of one interface.
 const GoneLimit = 1 << 14
 
-// Passed is what an interface was before addresses went that no reading saw: it had those in was,
-// in now and those that are gone. ok is false if there are none of the last.
-func Passed(was, now node.Link, gone []netip.Prefix) (between node.Link, ok bool) {
-	had := map[netip.Prefix]bool{}
-	for _, p := range slices.Concat(was.Addrs, was.Addrs6, now.Addrs, now.Addrs6) {
-		had[p] = true
-	}
-	between = now
-	between.Addrs, between.Addrs6 = slices.Clone(now.Addrs), slices.Clone(now.Addrs6)
-	for _, p := range gone {
-		if had[p] {
-			continue
-		}
-		had[p], ok = true, true
-		if p.Addr().Is4() {
-			between.Addrs = append(between.Addrs, p)
-		} else {
-			between.Addrs6 = append(between.Addrs6, p)
-		}
-	}
-	return between, ok
-}
-
 func drain[T any](ch <-chan T) {
 	for range ch {
 	}

@@ -175,8 +175,8 @@ func (e *Elector) repair(was, now event.Link, back bool) {
 	if !now.Exists {
 		return
 	}
-	e.host.net.Step(e.now, netstate.Interface{Name: now.Name, Had: addressSet(prefixes(was)),
-		Has: addressSet(prefixes(now)), Back: back})
+	had := addressSet(append(prefixes(was), now.Deleted...))
+	e.host.net.Step(e.now, netstate.Interface{Name: now.Name, Had: had, Has: addressSet(prefixes(now)), Back: back})
 	lost := map[*netstate.Owner]bool{}
 	for _, op := range e.host.net.Ready() {
 		e.changeAndAnnounce(op)

@@ -78,7 +78,7 @@ func (e *Elector) link(ev event.Link) {
 	e.causes.First = !l.known
 	l.Link, l.known = ev, true
 	l.Addrs, l.Addrs6, l.Lacks = slices.Clone(ev.Addrs), slices.Clone(ev.Addrs6), slices.Clone(ev.Lacks)
-	l.Masters = slices.Clone(ev.Masters)
+	l.Masters, l.Deleted = slices.Clone(ev.Masters), nil
 	before := l.seen
 	l.seen = make(map[netip.Addr]time.Duration, len(l.Addrs)+len(l.Addrs6))
 	for _, p := range prefixes(l.Link) {

@@ -28,6 +28,9 @@ type Link struct {
 	Lacks []netip.Addr
 	// Masters are the bridges and bonds that it is a port of, nearest first. They receive its frames.
 	Masters []string
+	// Deleted lists the addresses whose deletion the kernel has reported since the last event. They may be
+	// back, and no event may have listed them: a VIP can be added and deleted between two readings.
+	Deleted []netip.Prefix
 }
 
 // Watch asks for Link events about an interface, now and on every change.

@@ -102,11 +102,10 @@ func (w *worker) linkChanged(v rtnetlink.LinkNews) {
 		v.Link.Addrs, v.Link.Addrs6, v.Link.Trying = was.Addrs, was.Addrs6, was.Trying
 		i.gone = append(i.gone, v.Gone...)[:min(len(i.gone)+len(v.Gone), rtnetlink.GoneLimit)]
 		w.links.Watch(i.name)
-	} else if between, ok := rtnetlink.Passed(was, v.Link, append(i.gone, v.Gone...)); ok &&
-		i.state.Index == v.Index {
-		i.gone = nil
-		w.loop.Step(between) // an address that was just added may have been deleted
 	} else {
+		if i.state.Index == v.Index {
+			v.Link.Deleted = slices.Concat(i.gone, v.Gone)
+		}
 		i.gone = nil
 	}
 	i.state = v

@@ -126,7 +126,7 @@ type stepLog []string
 
 func (s *stepLog) Step(_ time.Duration, ev node.Event) {
 	if l, ok := ev.(node.Link); ok {
-		*s = append(*s, fmt.Sprint(l.Addrs))
+		*s = append(*s, fmt.Sprint(l.Addrs, l.Deleted))
 	}
 }
 
@@ -157,14 +157,9 @@ func TestDeletedUnseen(t *testing.T) {
 	at(true, nil, own, vip)
 	at(true, deleted, own)
 	at(false, nil, own)
-	if want := (stepLog{"[" + own + "]", "[" + own + "]", "[" + own + "]", "[" + own + " " + vip + "]",
-		"[" + own + "]"}); !slices.Equal(*told, want) {
-		t.Errorf("told %q, want %q", *told, want)
-	}
-	*told = nil
-	at(false, deleted, own, vip) // deleted and back: nothing to say
-	at(false, deleted, own)
-	if want := (stepLog{"[" + own + " " + vip + "]", "[" + own + "]"}); !slices.Equal(*told, want) {
+	at(false, nil, own)
+	const unchanged, missed = "[" + own + "] []", "[" + own + "] [" + vip + "]"
+	if want := (stepLog{unchanged, unchanged, unchanged, missed, unchanged}); !slices.Equal(*told, want) {
 		t.Errorf("told %q, want %q", *told, want)
 	}
 }
