@@ -262,6 +262,7 @@ func (s *session) exec(d scenario.Directive) error {
 		s.from = -1
 	}
 	if step.Fault && s.fabric != nil {
+		s.fabric.takeLag()
 		s.watch.Lock()
 		s.mark = s.fabric.now()
 		s.from, s.begun, s.apart = s.mark, s.mark, ""
@@ -275,7 +276,9 @@ func (s *session) exec(d scenario.Directive) error {
 		}
 		return err
 	}
-	err = s.claim(step)
+	if err = s.claim(step); errors.Is(err, scenario.ErrExpect) {
+		err = withLag(err, s.fabric.takeLag())
+	}
 	v := sim.Verdict{At: s.fabric.now(), Text: step.Text, OK: err == nil, Said: "ok"}
 	if err != nil {
 		v.Said = err.Error()

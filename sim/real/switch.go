@@ -35,7 +35,8 @@ type fabric struct {
 	lans  []*wire.LAN
 	ports [][]*port // of each segment, in the order of hosts
 	start time.Time
-	queue []delivery // in the order of arrival
+	queue []delivery    // in the order of arrival
+	lag   time.Duration // the most that a delivery was overdue since takeLag
 	wake  chan struct{}
 	done  chan struct{}
 	wg    sync.WaitGroup
@@ -200,7 +201,7 @@ func (f *fabric) deliver() {
 		for ; len(f.queue) > 0 && f.queue[0].at <= now; f.queue = f.queue[1:] {
 			if d := f.queue[0]; f.lans[d.lan].Port(d.port).Up {
 				f.seen(now, d.lan, d.port, false, d.frame)
-				due = append(due, d)
+				due, f.lag = append(due, d), max(f.lag, now-d.at)
 			}
 		}
 		wait := time.Hour
@@ -218,6 +219,28 @@ func (f *fabric) deliver() {
 		case <-time.After(wait):
 		}
 	}
+}
+
+// takeLag returns the longest delay that the switch has added to a frame since the last call, beyond
+// what the scenario asks for. The switch is an ordinary process, and waits for a CPU.
+func (f *fabric) takeLag() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	lag := f.lag
+	f.lag = 0
+	return lag
+}
+
+// notableLag is the shortest advert interval.
+const notableLag = 10 * time.Millisecond
+
+// withLag adds a notable lag of the switch to a failed expectation, which remains a failure.
+func withLag(failure error, lag time.Duration) error {
+	if lag < notableLag {
+		return failure
+	}
+	return fmt.Errorf("%w\nthis machine was busy: the lab's switch delivered frames up to %v late", failure,
+		lag.Round(time.Millisecond))
 }
 
 // write hands a frame to the card. One that is down takes nothing, as a real one; nor does that
