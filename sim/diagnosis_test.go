@@ -368,6 +368,7 @@ func TestDiagnosisRegressions(t *testing.T) {
 		"the owner's firewall closes after the takeover":          630306619189,
 		"a firewall closes, and the successor loses its link":     630306635847,
 		"a firewall closes on a director that asks for the lease": 445,
+		"a backup stalls while the store elects a leader":         630306684380,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newSchedule(t, seed)

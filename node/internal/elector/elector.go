@@ -28,6 +28,8 @@ type Elector struct {
 	stopped bool
 	known   knownOutside // during an instance's start
 	idle    bool         // Configure.None
+	// advertsRead means that this step is a Tick, see tick.
+	advertsRead bool
 
 	instances []*instance
 	groups    []*group
@@ -86,6 +88,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.setClock(c)
 		return
 	}
+	_, e.advertsRead = ev.(event.Tick)
 	e.causes.Begin(e.now, ev)
 	e.reportStall()
 	if l, is := ev.(event.Leases); is { // it may renew a lease
@@ -191,8 +194,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.wantLeases() // none, so that a successor need not wait for their end
 		return
 	}
-	_, advertsRead := ev.(event.Tick)
-	e.tick(advertsRead)
+	e.tick(e.advertsRead)
 	if e.overrides.changed {
 		e.applyOverrides()
 	}
@@ -263,7 +265,7 @@ func (e *Elector) Waited(now time.Duration) bool {
 			return true
 		}
 	}
-	return false
+	return e.leases.fallsBack(now) && slices.ContainsFunc(e.instances, (*instance).blockedByLease)
 }
 
 func (i *instance) needsPackets(now time.Duration) bool {

@@ -94,7 +94,22 @@ func (i *instance) leaseState(e *Elector) policy.Lease {
 	}
 	l := &e.leases
 	return policy.Lease{Granted: i.own.lease.since <= l.Want && slices.Contains(l.Names, i.own.settings.Name),
-		Until: l.Until, Holder: i.leasedBy(e), QuorumLost: l.Lost, Grace: i.own.lease.grace, Problem: l.Why}
+		Until: l.Until, Holder: i.leasedBy(e), QuorumLost: l.Lost && !i.readsAdvertsFirst(e),
+		Grace: i.own.lease.grace, Problem: l.Why}
+}
+
+// fallsBack reports whether without_quorum applies.
+func (l *leases) fallsBack(now time.Duration) bool { return l.Lost && now >= l.Until }
+
+// blockedByLease reports whether a backup is due to take over, but is forbidden to.
+func (i *instance) blockedByLease() bool {
+	return i.leased() && i.m.Wants() && i.m.Limits().Forbid != ""
+}
+
+// readsAdvertsFirst reports whether a takeover without a lease must wait for a Tick. After a stall, the store
+// may long have recovered, and only the queued adverts show that there is an owner.
+func (i *instance) readsAdvertsFirst(e *Elector) bool {
+	return !e.advertsRead && e.leases.fallsBack(e.now) && i.blockedByLease()
 }
 
 // leasedBy returns another director that holds the lease. Without a fresh answer from the majority it
@@ -130,6 +145,9 @@ func (e *Elector) applyLeases() {
 	for _, i := range e.instances {
 		if e.now < i.own.lease.defers {
 			l.next = min(l.next, i.own.lease.defers)
+		}
+		if i.readsAdvertsFirst(e) {
+			l.next = e.now
 		}
 		d := i.decide(e, nil)
 		if i.constrain(e, d); i.m.State() == vrrp.Master {
