@@ -131,14 +131,21 @@ func (c *schedule) inject(k faultKind, victim string) {
 	c.apply(f, k.inject, victim)
 }
 
-// owner returns the director that became MASTER last.
-func (c *schedule) owner() string {
+// owner returns the newest MASTER that has not stepped down or, if all have, the last one.
+func (c *schedule) owner() (last string) {
+	left := map[string]bool{}
 	for _, e := range slices.Backward(c.w.Journal()) {
-		if e.Kind == EventReport && e.Entry.Event == node.EventVRRPMaster {
+		switch {
+		case e.Kind != EventReport:
+		case e.Entry.Event == node.EventVRRPMaster && !left[e.Host]:
 			return e.Host
+		case e.Entry.Event == node.EventVRRPMaster:
+			last = cmp.Or(last, e.Host)
+		case e.Entry.From == "MASTER":
+			left[e.Host] = true
 		}
 	}
-	return ""
+	return last
 }
 
 // run plays the schedule, and calls look during the faults and after their repair.
@@ -361,7 +368,7 @@ func TestDiagnosis(t *testing.T) {
 	}
 }
 
-// These schedules of longer searches once had a false claim.
+// These schedules of longer searches once failed.
 func TestDiagnosisRegressions(t *testing.T) {
 	t.Parallel()
 	for name, seed := range map[string]uint64{
@@ -369,6 +376,7 @@ func TestDiagnosisRegressions(t *testing.T) {
 		"a firewall closes, and the successor loses its link":     630306635847,
 		"a firewall closes on a director that asks for the lease": 445,
 		"a backup stalls while the store elects a leader":         630306684380,
+		"both directors take over at the start":                   630306712547,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newSchedule(t, seed)
