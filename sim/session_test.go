@@ -228,3 +228,15 @@ func FuzzSession(f *testing.F) {
 		}
 	})
 }
+
+func TestRefusedMoveWithoutRemedy(t *testing.T) {
+	t.Parallel()
+	c := newSchedule(t, 1)
+	c.do("world nodes=(d1,d2) client=c1 lans=2 real=(rs1@10.0.1.221,rs2@10.0.1.222,rs3)")
+	c.do("push\n%s", twoArmedConf)
+	c.do("run 10s")
+	const want = "d1 already owns VI_1\n"
+	if _, err := c.s.Exec("failover VI_1 d1", ""); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error with %q", err, want)
+	}
+}

@@ -366,6 +366,9 @@ func (b backend) Move(c scenario.Move) error {
 		if c.Try {
 			return nil
 		}
+		if no.Todo == "" {
+			return no
+		}
 		return fmt.Errorf("%s (%s)", no.Why, no.Todo)
 	}
 	for _, o := range next {
