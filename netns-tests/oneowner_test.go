@@ -350,11 +350,15 @@ func (g *rivals) String() string {
 }
 
 // anew ends what a host runs, and starts it again: a watchdog waits longer with each death of a
-// worker.
+// worker. It waits for the instance to start, which the VIP does not show, because it stays on the host.
 func (w *world) anew(host string) {
 	w.Helper()
 	w.kill(host)
+	logged := len(w.logOf(host))
 	w.begin(host)
+	w.eventually(15*time.Second, host+" starts its instance", func() string {
+		return either(strings.Contains(w.logOf(host)[logged:], ") Entering "), "", "it has logged no transition")
+	})
 }
 
 // priorities are lines for a vrrp_instance, the first host's the highest.
