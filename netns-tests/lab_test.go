@@ -33,8 +33,9 @@ func TestLabWithKeepalived(t *testing.T) {
 	conf := w.write("keepalived.conf", keepalivedConf)
 	for _, d := range directors {
 		w.keepalived(d, conf)
+		// Started together, d1 and d2 could time out together: their timers differ by only 23 ms.
+		w.owned(10*time.Second, "d1", vip, directors...)
 	}
-	w.owned(10*time.Second, "d1", vip, directors...)
 	w.steady(time.Second, "d1", vip, directors...)
 
 	if err := w.lab.Host("d1").Link(false); err != nil {
