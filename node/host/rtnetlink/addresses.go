@@ -31,9 +31,11 @@ type Change struct {
 	Index int // of an address's interface
 }
 
+func (op Change) isAddress() bool { return op.Kind() == netstate.Address }
+
 // slot is what must not be changed twice at a time.
 func (op Change) slot() HostAddress {
-	if op.Kind() == netstate.Address {
+	if op.isAddress() {
 		return HostAddress{Dev: op.Dev, Addr: op.Address.Prefix.Addr()}
 	}
 	return HostAddress{line: op.Thing.String()}
@@ -119,7 +121,7 @@ func (a *addresses) Apply(ops []Change) []error {
 			errs[k] = op.outcome(err)
 			continue
 		}
-		if op.Remove && op.Kind() == netstate.Address {
+		if op.Remove && op.isAddress() {
 			a.seq++
 			msgs = append(msgs, op.forgetNeighbour(a.seq))
 		}

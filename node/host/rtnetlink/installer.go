@@ -46,11 +46,11 @@ type Installer struct {
 	vmacsFailed    bool
 	failing        map[string]bool // changes that failed last time, by what they are about
 
-	epoch     atomic.Uint64 // counts operations queued and batches done
+	epoch     atomic.Uint64 // counts address changes queued and their batches done
 	announced atomic.Uint64
 
 	mu          sync.Mutex
-	busy        bool // operations are under way
+	busy        bool // address changes are under way
 	schedule    *neigh.Schedule
 	slots       map[HostAddress]*slot
 	order       []*slot // those with something to do, first come first served
@@ -112,7 +112,9 @@ func NewInstaller(out func(any), save func([]node.Held) error) (*Installer, erro
 // dropped: with thousands of addresses the kernel may be seconds behind.
 func (q *Installer) Change(op Change) {
 	key := op.slot()
-	q.epoch.Add(1)
+	if op.isAddress() {
+		q.epoch.Add(1)
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s := q.slots[key]
@@ -146,14 +148,15 @@ func (q *Installer) AfterQueued(f func()) {
 	q.kick()
 }
 
-// Since is called before the kernel's addresses are read. What it returns says whether nothing was
+// Since is called before the kernel's addresses are read. What it returns says whether none was
 // changed since then, or is about to be: only then does the list say what somebody else did.
 func (q *Installer) Since() (settled func() bool) {
 	epoch := q.epoch.Load()
 	return func() bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		return !q.busy && len(q.order) == 0 && q.epoch.Load() == epoch
+		queued := slices.ContainsFunc(q.order, func(s *slot) bool { return s.key.Addr.IsValid() })
+		return !q.busy && !queued && q.epoch.Load() == epoch
 	}
 }
 
@@ -325,7 +328,7 @@ func (q *Installer) nextOps() []Change {
 		n++
 	}
 	q.order = q.order[n:]
-	q.busy = len(ops) > 0
+	q.busy = slices.ContainsFunc(ops, Change.isAddress)
 	if len(q.order) == 0 {
 		q.order = nil // let the array go
 	}
@@ -371,8 +374,10 @@ func (q *Installer) apply(ops []Change) {
 			q.out(ChangeResult{op.Op, err, missing})
 		}
 	}
-	q.epoch.Add(1)
 	q.mu.Lock()
+	if q.busy {
+		q.epoch.Add(1)
+	}
 	q.busy = false
 	q.mu.Unlock()
 }

@@ -26,7 +26,7 @@ type LinkNews struct {
 	Index int
 	VRF   int       // the index of its VRF; 0 if it is in none
 	Began time.Time // when the reading began
-	// settled says whether this process has changed nothing since before the addresses were read.
+	// settled says whether this process has changed no address since before the addresses were read.
 	Settled func() bool
 	// gone are addresses that were deleted since the last reading, whoever did that and whether or
 	// not they are back.
@@ -257,6 +257,7 @@ func (l *Links) read(last map[string]LinkNews, full bool) error {
 		}
 		n.Link.Trying = trying[n.Index]
 		n.Began, n.Settled = began, settled
+		outdated := false // it repeats addresses that this process has changed since
 		if !full || interrupted != nil {
 			// The addresses follow; that an interface went down must not wait for them.
 			was, known := last[name]
@@ -266,15 +267,18 @@ func (l *Links) read(last map[string]LinkNews, full bool) error {
 			}
 			if n.Link.Exists {
 				n.Link.Addrs, n.Link.Addrs6, n.Link.Lacks = was.Link.Addrs, was.Link.Addrs6, was.Link.Lacks
-				n.Link.Trying = was.Link.Trying
+				n.Link.Trying, n.Settled = was.Link.Trying, was.Settled
+				outdated = !was.Settled()
 			}
 		} else {
 			n.Link.Lacks = slices.DeleteFunc(slices.Clone(sources[name]),
 				func(a netip.Addr) bool { return holds(addrs, a) || holds(addrs6, a) })
 		}
 		l.mu.Lock()
-		owed := l.watched[name]
-		l.watched[name] = false
+		owed := l.watched[name] && !outdated // otherwise the next full reading answers
+		if owed {
+			l.watched[name] = false
+		}
 		l.mu.Unlock()
 		if full && interrupted == nil && n.Index != 0 {
 			n.Gone = l.gone[n.Index]
