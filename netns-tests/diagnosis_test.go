@@ -35,6 +35,7 @@ type health struct {
 // reported is a problem in a status.
 type reported struct {
 	Severity, Subject, Text, Todo, Code, Director, Impact string
+	On                                                    []string
 	Cause                                                 cause
 	Remedies                                              []remedy
 }

@@ -1,11 +1,13 @@
 package netnstests
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 
@@ -76,10 +78,33 @@ func TestMessages(t *testing.T) {
 		case "start":
 			w.clusterd(host)
 			w.ready(host, host)
+			w.reportsKernel(host, "d1")
 		default:
 			d.Fatalf(t, "unknown command %q", d.Cmd)
 		}
 		return "ok\n"
+	})
+}
+
+// reportsKernel waits until a restarted host knows, like a running one, that the kernel has no IPVS.
+// A push that begins earlier lists that as a new problem.
+func (w *world) reportsKernel(host, running string) {
+	w.Helper()
+	w.eventually(10*time.Second, "ipvs.missing on "+host, func() string {
+		var st health
+		r := w.tryCtl(running, "status", "-o", "json")
+		if json.Unmarshal([]byte(r.out), &st) != nil {
+			return fmt.Sprint(r)
+		}
+		lacksIPVS := func(name string) bool {
+			return slices.ContainsFunc(st.Problems, func(p reported) bool {
+				return p.Code == "ipvs.missing" && slices.Contains(p.On, name)
+			})
+		}
+		if lacksIPVS(host) != lacksIPVS(running) {
+			return fmt.Sprintf("%+v", st.Problems)
+		}
+		return ""
 	})
 }
 
