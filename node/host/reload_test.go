@@ -234,8 +234,8 @@ func TestReloadLeavesTheRestAlone(t *testing.T) {
 	if len(farewells) > 0 {
 		t.Errorf("%d farewells on the wire\n%s", len(farewells), log)
 	}
-	if strings.Contains(log.String(), "host.error") || strings.Contains(log.String(), "vrrp.repair") {
-		t.Errorf("%s", log)
+	if line := regexp.MustCompile(`.*(host\.error|vrrp\.repair).*`).FindString(log.String()); line != "" {
+		t.Errorf("%s\nin:\n%s", line, log)
 	}
 	if got := strings.TrimSpace(hosttest.ReadAll("/proc/sys/net/ipv4/conf/eth0/promote_secondaries")); got != "1" {
 		t.Errorf("promote_secondaries is %s", got)
