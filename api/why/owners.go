@@ -31,6 +31,22 @@ func (p *past) foundNoOwner(t node.Entry) bool {
 	return heard == "" || p.passed(p.Addresses[heard], t.Time)
 }
 
+// overtaken returns the takeover of a backup that noticed the loss of the owner first, and that t preempted
+// at once. It returns nil if there is none.
+func (p *past) overtaken(t node.Entry) *node.Entry {
+	if t.Reason != "preempt" {
+		return nil
+	}
+	return find(p.passing, func(e node.Entry) bool {
+		return lostOwner(e) && e.Node == p.Addresses[heardOwner(t)] && t.Time.Sub(e.Time).Abs() < passingSpan
+	})
+}
+
+// lostOwner reports whether a takeover replaced an owner that went silent or released the VIP.
+func lostOwner(t node.Entry) bool {
+	return heardOwner(t) != "" && (t.Reason == "master-down" || t.Reason == "priority-zero")
+}
+
 // reign says that a director had the addresses at an instant: by its own word, or since another one
 // gave way to it. One whose journal is not there is known by the latter only.
 type reign struct {
@@ -266,7 +282,7 @@ func withoutPassing(states, all []node.Entry) (kept, passing []node.Entry) {
 			continue
 		}
 		// Where all is in motion, whoever was owner the longest has been it.
-		earlier := false
+		earlier := lostOwner(e) // whose journal may be missing
 		for _, o := range states[:k] {
 			if o.Node != e.Node && o.To == "MASTER" {
 				earlier = e.Time.Sub(o.Time) > states[end].Time.Sub(e.Time)

@@ -176,20 +176,25 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 		!slices.Contains([]string{"stall", "no-lease", "mute", "sync-group"}, left.Reason) && beginning(es, *left).Time.After(t.Time) {
 		left = nil // its adverts had been missing for seconds by then
 	}
-	unknown := p.unknownBefore(t, old)
+	start := t // the takeover to explain
+	if first := p.overtaken(t); first != nil && left == nil {
+		start = *first
+		old, _ = p.ownerBefore(start)
+	}
+	unknown := p.unknownBefore(start, old)
 	if unknown {
 		left, old = nil, ""
 	}
 	s := &Story{Transition: t, Called: calledAt(es, t), From: old, Unseen: ev.Unseen(), Silent: len(ev.Silent), Before: []node.Entry{},
 		Same: []node.Entry{}, Undone: undone(ev, t, old)}
-	s.Root = p.rootOf(t, left, old)
+	s.Root = p.rootOf(start, left, old)
 	if unknown && s.Root != nil && s.Root.Event == node.EventConfigApplied && t.Time.Sub(s.Root.Time) > 2*noticeSpan {
 		s.Root = nil // too long ago for a first election
 	}
 	if s.Root == nil || left == nil && old == "" {
 		s.Root = cmp.Or(promotion(es, t), s.Root)
 	}
-	start, former := t, old // the takeover to explain, and the owner before it
+	former := old // the owner before start
 	if k, began := stillOwner(states, t.Node), lastTakeover(states, t.Node); t.From == "MASTER" && k >= 0 {
 		other, took := states[k].Node, states[max(began, k)]
 		switch master, running := p.stillMaster(other, took.Time); {
