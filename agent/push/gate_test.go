@@ -76,6 +76,9 @@ func TestGate(t *testing.T) {
 		weak   = "inst d1 VI_1 MASTER vip=10.0.0.100 lowered=app_exit_1_(-20)\n"
 		failed = weak + "inst d2 VI_1 BACKUP vip=10.0.0.100 lowered=app_exit_1_(-20)\n"
 		fault  = owner + "inst d2 VI_1 FAULT detail=eth0_is_down\n"
+		outage = "inst d1 VI_1 FAULT vip=10.0.0.100\ninst d2 VI_1 FAULT vip=10.0.0.100\n"
+		vote   = "inst d1 VI_1 BACKUP vip=10.0.0.100\ninst d2 VI_1 BACKUP vip=10.0.0.100\n"
+		stall  = "node d1\nnode d2 late=2s\n"
 		claim  = "wrong d1 vrrp.claimed VI_1 text=claimed critical=yes\n"
 		server = "svc d1 tcp_10.0.0.100:80 up=10.0.1.1:80 "
 	)
@@ -98,6 +101,10 @@ func TestGate(t *testing.T) {
 		"worker hangs":             {pair, "node d1\nnode d2 silent=vrrp", 1, 1},
 		"another worker hangs":     {"node d1\nnode d2 silent=checker", "node d1\nnode d2 silent=vrrp", 1, 1},
 		"worker stalls for longer": {"node d1 late=2s", "node d1 late=3s", 0, 0},
+		"stall after an election":  {pair + vote, stall + well, 1, 1},
+		"stall during an outage":   {pair + outage, stall + outage, 1, 1},
+		"stall as an outage ends":  {pair + outage, stall + well, 0, 1},
+		"claim as an outage ends":  {pair + outage, pair + well + claim, 1, 1},
 		"problem on another member": {pair + "wrong d1 vrrp.deaf VI_1 text=deaf",
 			pair + "wrong d2 vrrp.deaf VI_1 text=deaf", 0, 1},
 		"problem of another subject": {pair + "wrong d1 vrrp.deaf VI_1 text=deaf",

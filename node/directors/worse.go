@@ -135,6 +135,9 @@ func Regressions(was, is []Health, n int64) (out []Regression, unowned []string)
 			}
 		}
 	}
+	if endsOutage(was, is) {
+		out = slices.DeleteFunc(out, Regression.costsOnlyRedundancy)
+	}
 	return out, unowned
 }
 
