@@ -16,6 +16,7 @@ type backupState struct {
 	zeroFrom netip.Addr    // if valid, this sender's priority 0 shortened downAt
 
 	yieldedTo netip.Addr // the MASTER when this router entered BACKUP
+	withdrew  timer      // when a worse MASTER's advert ended a wait for the lease
 
 	lowerFrom netip.Addr // if valid, this sender's lower priority was discarded since downAt was armed
 	lowerSeen time.Duration

@@ -41,6 +41,7 @@ func (i *Instance) clearTimers() {
 	b := &i.backup
 	b.downAt, b.preemptAt, b.evidence, b.unheard = timer{}, timer{}, "", false
 	b.zeroFrom, b.lowerFrom, b.spared = netip.Addr{}, netip.Addr{}, netip.Addr{}
+	b.withdrew.clear()
 	i.active, i.pending.on = masterState{}, false
 	i.delivery.trialAt, i.delivery.trialOpen = timer{}, false
 }
@@ -174,6 +175,8 @@ func (i *Instance) backupReceives(src netip.Addr) {
 		if good {
 			i.backup.preemptAt.clear()
 			i.backup.spared, i.backup.forgiven = netip.Addr{}, netip.Addr{}
+		} else if i.pending.on && i.forbidden() {
+			i.backup.withdrew.set(i.now)
 		}
 		i.learn(src)
 		i.pending.on, i.backup.evidence, i.backup.unheard = false, "", false

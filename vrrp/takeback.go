@@ -37,16 +37,29 @@ func (i *Instance) takeBack(src netip.Addr) {
 
 // undoYield takes over again if this router, or its sync group, has just stepped down for a MASTER that has
 // stepped down too. The report may be old, so that MASTER's priority 0 must confirm it if its adverts arrive.
+//
+// It also does so if this router has just stopped waiting for the lease, because its request crossed an advert
+// of that MASTER. The lease makes an old report harmless.
 func (i *Instance) undoYield(router netip.Addr) {
 	together := i.movesWith()
 	yielded := func(m *Instance) bool {
 		return m.state == Backup && m.last.reason == ReasonHigherPriority && i.now-m.last.at < m.masterInt &&
 			(m.backup.evidence != "" || m.backup.zeroFrom.IsValid())
 	}
-	if i.master.IsValid() && i.master != router || !slices.ContainsFunc(together, yielded) {
+	withdrew := func(m *Instance) bool {
+		return m.backup.withdrew.on && i.now-m.backup.withdrew.at < m.masterInt && m.forbidden()
+	}
+	var detail string
+	switch {
+	case i.master.IsValid() && i.master != router:
+		return
+	case slices.ContainsFunc(together, yielded):
+		detail = fmt.Sprintf("%v and this director both stepped down, so this director takes the VIPs back", router)
+	case slices.ContainsFunc(together, withdrew):
+		detail = fmt.Sprintf("%v stepped down because this director had asked for its lease", router)
+	default:
 		return
 	}
-	detail := fmt.Sprintf("%v and this director both stepped down, so this director takes the VIPs back", router)
 	for _, m := range together {
 		m.pending = pendingClaim{true, ReasonPriorityZero, detail, Facts{Peer: router}}
 	}

@@ -235,7 +235,9 @@ type secondMaster struct {
 // or is not heard.
 func (i *instance) reportYield(e *Elector, t vrrp.Transition) {
 	unnoticed := i.last.reason == vrrp.ReasonMasterDown.String() || t.Reason == vrrp.ReasonMute
-	if t.To == vrrp.Backup && unnoticed && e.can.Ask {
+	// A director that asked for the lease may have followed an advert since. One that resigns sends priority 0.
+	mayFollow := t.Facts.Case == vrrp.CaseWaiting && i.m.Limits().Resign == ""
+	if t.To == vrrp.Backup && (unnoticed || mayFollow) && e.can.Ask {
 		i.peers.ReportYield(e.now, t.Master, e.now-i.last.at)
 	}
 }
