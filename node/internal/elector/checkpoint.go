@@ -10,6 +10,7 @@ import (
 	"quorate/config"
 	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
+	"quorate/node/internal/policy"
 	"quorate/node/netstate"
 	"quorate/vrrp"
 )
@@ -152,7 +153,20 @@ func (i *instance) adoption(e *Elector) adoption {
 	if e.now < i.start.listenUntil {
 		return adoptLater
 	}
+	if slices.ContainsFunc(i.movesWith(), func(m *instance) bool { return m != i && m.startsInFault(e) }) {
+		return adoptNever // the sync group learns of a member's fault only when that member starts
+	}
 	return adoptNow
+}
+
+// startsInFault reports whether an instance that has not started yet is known to have a fault.
+func (i *instance) startsInFault(e *Elector) bool {
+	if i.started || !i.linksKnown(e) {
+		return false
+	}
+	in := i.input(e)
+	in.Tracks, in.GroupTracks = i.tracks(e), i.groupTracks(e)
+	return len(i.currentFaults(e)) > 0 || len(policy.Decide(&in).Priority.Faults) > 0
 }
 
 // stillAwaited reports whether the backups are still waiting for the previous worker's next advert.
