@@ -73,6 +73,15 @@ func WithTimeout(ctx context.Context, c *config.Check, d time.Duration) (context
 	return context.WithTimeoutCause(ctx, d, overallTimeout(d))
 }
 
+// contextErr is ctx.Err, but never nil after the deadline. A dialer copies the deadline to its socket, whose timer can
+// run before the context's.
+func contextErr(ctx context.Context) error {
+	if at, ok := ctx.Deadline(); ok && !time.Now().Before(at) {
+		<-ctx.Done()
+	}
+	return ctx.Err()
+}
+
 // maxDetail is how much of what a server says goes into logs, mails and status.
 const maxDetail = 300
 
@@ -215,16 +224,17 @@ func words(ctx context.Context, err error, c *config.Check) string {
 	}
 	var netErr net.Error
 	var said *textproto.Error
+	ended := contextErr(ctx) // read once, because ctx may end at any moment
 	switch {
 	case errors.As(err, &said):
 		return fmt.Sprintf("%d %q", said.Code, said.Msg)
-	case ctx.Err() != nil && errors.Is(ctx.Err(), context.Canceled):
+	case errors.Is(ended, context.Canceled):
 		return "cancelled"
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &netErr) && netErr.Timeout():
 		if total, ok := errors.AsType[overallTimeout](context.Cause(ctx)); ok {
 			return total.Error()
 		}
-		if ctx.Err() != nil {
+		if ended != nil {
 			return "no answer before the check's deadline"
 		}
 		return "no answer within " + c.ConnectTimeout.V.String()
