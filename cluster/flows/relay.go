@@ -101,6 +101,7 @@ type address struct {
 	missed    bool          // others have told what was not given to the kernel
 	lacks     bool          // it came here while the kernel was to get its connections again
 	unread    bool          // the kernel may have connections that the table lacks, see scan
+	stranded  bool          // it left with such connections, so it is unread when it returns
 	peeked    bool          // a scan has looked for closes before there was a table
 	peeking   bool          // the running one does
 	reading   bool          // the running scan looks for those
@@ -314,13 +315,14 @@ func (r *Relay) settle(h Host) {
 		a.forgotten = !moving[a.table.Addr]
 		if here := here[a.table.Addr] && !a.forgotten; here != a.here {
 			if here && !a.released && r.now-a.since >= formerWords { // others have had their say meanwhile
-				r.dropStale(a, func(*item) bool { return false })
+				r.abandonReports(a)
 			}
 			if a.here && a.lostAt != 0 { // it had two owners, and the other one has it still
 				r.dropStale(a, r.outlasts)
 			}
 			// As a second owner, this kernel has restarted timers without the margin, unknown to the other.
 			a.missed = a.missed || a.here && !a.mine
+			a.stranded = a.stranded || a.here && (a.unread || a.reading)
 			if a.earlier = a.since; here && !a.released {
 				a.oldUntil = a.since
 			}
@@ -377,6 +379,9 @@ func (r *Relay) lookUpOwners(replaced bool) {
 		}
 		if !a.here && !v.Released && v.Owner != "" && v.Owner != r.self {
 			a.unread = false // that director's kernel counts
+		}
+		if mine && a.here && a.stranded {
+			a.unread, a.stranded = true, false
 		}
 		if a.table = v; mine {
 			a.lostAt, a.claimedAt, a.unsure = 0, 0, false

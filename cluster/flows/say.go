@@ -99,7 +99,7 @@ func (r *Relay) release() *claim {
 		if a.here || r.now < r.releaseAt(a) || len(c.vips) == maxClaimed {
 			continue
 		}
-		r.dropStale(a, func(*item) bool { return false })
+		r.abandonReports(a)
 		if a.released = true; a.mine {
 			c.vips = append(c.vips, claimed{a.table.Addr, a.table.Epoch})
 		}

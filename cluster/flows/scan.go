@@ -64,6 +64,15 @@ func (r *Relay) rescan() {
 	}
 }
 
+// abandonReports drops all reports for a VIP that has left. The audit may not notice the loss when the VIP returns,
+// because a lost close cancels a lost connection in the kernel's counters.
+func (r *Relay) abandonReports(a *address) {
+	r.dropStale(a, func(i *item) bool {
+		a.stranded = a.stranded || !i.entry.Closes() && r.t.row(i.entry) == nil
+		return false
+	})
+}
+
 // compareTables handles a new group whose table is older than the one that this director had.
 func (r *Relay) compareTables(t, had *Table) {
 	if had == nil {

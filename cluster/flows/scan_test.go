@@ -119,3 +119,43 @@ func TestRestartWithoutQuorumKeepsCloses(t *testing.T) {
 		}
 	}
 }
+
+// An owner loses its VIP before it could report some connections, which are idle until the VIP returns.
+// As many others have closed, so the kernel's counters show no difference.
+func TestReturningOwnerRepairsLostReports(t *testing.T) {
+	for name, lose := range map[string]func(*director, []connsync.Conn){
+		"queued":      func(d *director, list []connsync.Conn) { d.says(list...) },
+		"not scanned": func(d *director, list []connsync.Conn) { d.holds(list); d.step(Gap{}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, d1, d2 := pairWithOwner(t)
+			move := func(from, to *director) {
+				from.takes(vip, false)
+				to.takes(vip, true)
+				w.run(2 * scanRest)
+			}
+			d1.says(many(0, 10, established)...)
+			w.run(time.Second)
+			d1.cut()
+			opened := many(10, 10, established)
+			lose(d1, opened)
+			w.run(time.Second)
+			move(d1, d2)
+			d1.join()
+			w.run(time.Second)
+			d1.holds(many(0, 10, finWait))
+			move(d2, d1)
+			for _, c := range opened {
+				if _, ok := d2.has(string(appendKey(nil, entry(t, c)))); !ok {
+					t.Fatalf("the backup lacks the connection from %v", c.Client)
+				}
+			}
+			scans := d1.scans
+			move(d1, d2)
+			move(d2, d1)
+			if d1.scans != scans || d2.scans != 0 {
+				t.Errorf("moves without a loss caused %d and %d scans", d1.scans-scans, d2.scans)
+			}
+		})
+	}
+}
