@@ -113,7 +113,7 @@ func (g *generator) core() {
 // newID pushes another virtual_router_id, and takes it back. Some members get it seconds before the
 // others, and nobody may take their adverts for a stranger's.
 func (g *generator) newID() {
-	if !g.pushy || len(g.outs)*2 >= len(g.nodes) {
+	if !g.pushy || !g.hasQuorum() {
 		return
 	}
 	for _, id := range []int{61, 51} {
@@ -195,7 +195,7 @@ func (g *generator) nuisance() {
 			g.quiet()
 		}
 	case 2:
-		if len(g.outs)*2 < len(g.nodes) && g.pushy {
+		if g.hasQuorum() && g.pushy {
 			// Members switch at very different moments, the owner last: nobody may take that for a
 			// failure.
 			g.say("push spread=8s\n%s", g.conf(g.prio, g.extra(110)))

@@ -63,9 +63,12 @@ func (g *generator) others() []string {
 // held says that c3 has connections open, which directors that are a cluster share.
 func (g *generator) held() bool { return g.lvs.on && g.pushy }
 
+// hasQuorum reports whether the directors that were not left broken are a majority.
+func (g *generator) hasQuorum() bool { return 2*len(g.outs) < len(g.nodes) }
+
 // survive claims that they have lost none, unless too few directors are left to be a cluster.
 func (g *generator) survive() {
-	if g.held() && 2*len(g.outs) < len(g.nodes) && !g.corrupts {
+	if g.held() && g.hasQuorum() && !g.corrupts {
 		g.say("expect connections lost=0")
 	}
 }
@@ -90,7 +93,11 @@ func (g *generator) back(verb string) {
 	g.survive()
 	g.say("heal")
 	g.run(40 * time.Second)
-	g.say("expect vip=10.0.0.100 owner=%s", g.best(false))
+	if g.hasQuorum() {
+		g.say("expect vip=10.0.0.100 owner=%s", g.best(false))
+	} else { // it cannot get the connections, so it must not preempt
+		g.say("expect event=vrrp.master count=0")
+	}
 	g.survive()
 	g.say("check live")
 }
