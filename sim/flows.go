@@ -85,6 +85,17 @@ func (d *daemon) endSharing() {
 	if f := d.sharing; f != nil {
 		f.leave()
 		d.sharing = nil
+		d.w.noteLostLog()
+	}
+}
+
+// noteLostLog tells the kernels when the last copy of the log, which is only in memory, has ended with its daemon.
+func (w *World) noteLostLog() {
+	if slices.ContainsFunc(w.members, func(d *daemon) bool { return d.sharing != nil && d.sharing.view().Rev() > 0 }) {
+		return
+	}
+	for _, d := range w.members {
+		d.k.UnmarkReplicated()
 	}
 }
 

@@ -31,7 +31,7 @@ func (j *Checker) FlowChange(t FlowTable, c flows.Change) {
 }
 
 // Overwriting checks an update that connection sync applies to an existing connection. A close that
-// was not in the log when another director claimed the VIP is lost: all directors keep the connection
+// was not in the log when another director took the VIP is lost: all directors keep the connection
 // until it times out. The same goes for a close that a second owner saw, because that owner may have
 // reset a connection that it did not know. For active-active VIPs, see checkSynced.
 func (j *Checker) Overwriting(h *Host, old kernel.Flow, established bool) {
@@ -39,8 +39,10 @@ func (j *Checker) Overwriting(h *Host, old kernel.Flow, established bool) {
 		return
 	}
 	table, _ := h.ConnSync()
-	owner := table.VIP(old.Virtual.Addr()).Owner
-	if lost := !old.Replicated && owner != "" && owner != h.Name(); !lost && !j.hadTwo(old.Virtual.Addr()) {
+	vip := old.Virtual.Addr()
+	another := func(name string) bool { return name != "" && name != h.Name() }
+	moved := another(table.VIP(vip).Owner) || slices.ContainsFunc(j.Owners(vip), another) // the claim follows the move
+	if lost := !old.Replicated && moved; !lost && !j.hadTwo(vip) {
 		j.violate(synced, "on %s, connection sync reopened the closed connection from client %v",
 			h.Name(), old.Client)
 	}

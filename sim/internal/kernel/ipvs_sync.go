@@ -240,3 +240,13 @@ func (k *Kernel) MarkReplicated(entries []byte, count int) {
 		}
 	}
 }
+
+// UnmarkReplicated records that the cluster has lost its log.
+func (k *Kernel) UnmarkReplicated() {
+	if k.lvs == nil {
+		return
+	}
+	for _, c := range k.lvs.conns {
+		c.replicated = false
+	}
+}
