@@ -17,6 +17,7 @@ type connection struct {
 	client    atomic.Pointer[clientv3.Client]
 	endpoints []string      // of the access, in an order that differs between directors
 	connected chan struct{} // closed when there is a client
+	answers   atomic.Uint64 // counts those of etcd, to any log
 
 	moving sync.Mutex
 	left   time.Time // see next

@@ -21,7 +21,8 @@ type contact struct {
 	last    time.Time // of the last answer
 	failing time.Time // of the first failure since; zero: none
 	why     error
-	told    bool // operators were
+	told    bool   // operators were
+	answers uint64 // connection.answers at the last failure
 }
 
 // noQuorumAfter is how long the etcd must be silent before requests are refused without trying.
@@ -78,10 +79,12 @@ func (s *replica[M]) heard(err error) {
 			s.log.Info("etcd is responding again")
 		}
 		*c = contact{last: time.Now()}
+		s.answers.Add(1)
 		return
 	case c.failing.IsZero():
 		c.failing = time.Now()
 	}
+	c.answers = s.answers.Load()
 	if c.told = c.told && wrong == wasWrong; !c.told && (wrong || time.Since(c.failing) > noQuorumAfter) {
 		why, _ := s.access.diagnose(err)
 		s.log.Warn("etcd is unavailable; retrying", "error", why)
@@ -125,6 +128,9 @@ func (s *replica[M]) refusal() error {
 		return nil
 	}
 	notify(s.wanted)
+	if outage := unreached(c.why) || timedOut(c.why); outage && s.answers.Load() != c.answers {
+		return nil // another log has reached etcd since, while this one pauses
+	}
 	return s.noQuorum(c.why)
 }
 
