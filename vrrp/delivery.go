@@ -20,6 +20,19 @@ type delivery struct {
 
 	other     netip.Addr // see OtherMaster
 	otherPrio uint8      // of the last worse MASTER that was heard
+
+	deaf   netip.Addr // the MASTER that this router last yielded to because it was not heard
+	futile timer      // see yieldIsFutile
+}
+
+// futileIntervals is how many master-down intervals a deaf router may need to become MASTER again and be noticed.
+const futileIntervals = 4
+
+// yieldIsFutile reports whether the last yield to peer only made a third router MASTER, which receives this router's
+// adverts and was preempted. Each further yield would repeat those takeovers, so both stay MASTER as in plain VRRP.
+func (i *Instance) yieldIsFutile(peer netip.Addr) bool {
+	s := &i.delivery
+	return peer == s.deaf && s.futile.on && i.now-s.futile.at < futileIntervals*i.MasterDownInterval()
 }
 
 // SendFailure returns why this router's adverts do not get through, or "".
@@ -39,13 +52,21 @@ func (i *Instance) OtherMaster() netip.Addr {
 func (d Delivery) apply(i *Instance) {
 	s := &i.delivery
 	switch {
-	case !d.Peer.IsValid() || d.Failure == "" && s.undelivered:
+	case !d.Peer.IsValid():
 		i.setFailure(d.Failure)
+	case d.Failure == "" && s.undelivered:
+		if d.Peer != s.deaf {
+			s.futile.set(i.now)
+		}
+		i.setFailure("")
 	case d.Failure == "" || i.state != Master:
 	case s.failure != "":
 		i.masterPrio = s.otherPrio
 		i.yieldUnheard(d.Peer, s.otherPrio)
+	case i.yieldIsFutile(d.Peer):
+		s.futile.set(i.now)
 	case i.prio != PriorityOwner:
+		s.deaf, s.futile = d.Peer, timer{}
 		i.sendStop() // if it does get through, this router's own priority would make the other one yield too
 		i.masterPrio, s.failure, s.undelivered = s.otherPrio, d.Failure, true
 		i.stepDown(d.Peer, ReasonMute, fmt.Sprintf(
