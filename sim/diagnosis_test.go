@@ -377,6 +377,7 @@ func TestDiagnosisRegressions(t *testing.T) {
 		"a firewall closes on a director that asks for the lease": 445,
 		"a backup stalls while the store elects a leader":         630306684380,
 		"both directors take over at the start":                   630306712547,
+		"a request for the lease crosses an advert":               630306603648,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newSchedule(t, seed)

@@ -15,8 +15,9 @@ type backupState struct {
 	slept    time.Duration // how late downAt was served, if it was postponed; see overslept
 	zeroFrom netip.Addr    // if valid, this sender's priority 0 shortened downAt
 
-	yieldedTo netip.Addr // the MASTER when this router entered BACKUP
-	withdrew  timer      // when a worse MASTER's advert ended a wait for the lease
+	yieldedTo netip.Addr   // the MASTER when this router entered BACKUP
+	withdrew  timer        // when a worse MASTER's advert ended a wait for the lease
+	withdrawn pendingClaim // the claim that was waiting then
 
 	lowerFrom netip.Addr // if valid, this sender's lower priority was discarded since downAt was armed
 	lowerSeen time.Duration

@@ -177,6 +177,7 @@ func (i *Instance) backupReceives(src netip.Addr) {
 			i.backup.spared, i.backup.forgiven = netip.Addr{}, netip.Addr{}
 		} else if i.pending.on && i.forbidden() {
 			i.backup.withdrew.set(i.now)
+			i.backup.withdrawn = i.pending
 		}
 		i.learn(src)
 		i.pending.on, i.backup.evidence, i.backup.unheard = false, "", false

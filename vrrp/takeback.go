@@ -49,19 +49,23 @@ func (i *Instance) undoYield(router netip.Addr) {
 	withdrew := func(m *Instance) bool {
 		return m.backup.withdrew.on && i.now-m.backup.withdrew.at < m.masterInt && m.forbidden()
 	}
-	var detail string
+	claim := pendingClaim{true, ReasonPriorityZero, "", Facts{Peer: router}}
 	switch {
 	case i.master.IsValid() && i.master != router:
 		return
 	case slices.ContainsFunc(together, yielded):
-		detail = fmt.Sprintf("%v and this director both stepped down, so this director takes the VIPs back", router)
+		claim.detail = fmt.Sprintf("%v and this director both stepped down, so this director takes the VIPs back", router)
 	case slices.ContainsFunc(together, withdrew):
-		detail = fmt.Sprintf("%v stepped down because this director had asked for its lease", router)
+		claim.detail = fmt.Sprintf("%v stepped down because this director had asked for its lease", router)
+		// The takeover keeps its first cause. Only a preemption does not, because it could be held back without an owner.
+		if first := together[slices.IndexFunc(together, withdrew)].backup.withdrawn; !first.preempts() {
+			claim = first
+		}
 	default:
 		return
 	}
 	for _, m := range together {
-		m.pending = pendingClaim{true, ReasonPriorityZero, detail, Facts{Peer: router}}
+		m.pending = claim
 	}
 	i.promote()
 }
