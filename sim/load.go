@@ -82,7 +82,7 @@ func (l *load) tick() {
 		}
 		l.open[l.seq] = true
 		l.sent++
-		l.h.k.Ping(l.vip, l.id, l.seq)
+		l.h.k.Ping(l.vip, nil, l.id, l.seq)
 	}
 	l.h.w.after(l.every, l.tick)
 }

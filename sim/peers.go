@@ -22,10 +22,10 @@ const (
 
 // askWitnesses asks the other members whether they hear an owner, or one of them.
 func (d *daemon) askWitnesses(a node.PeerQuery) {
-	if a.Interface != "" && a.Owner.Is4() {
+	if a.Interface != "" && a.Owner.IsValid() {
 		d.pinged++
 		d.pings[d.pinged%uint16(len(d.pings))] = a.ID
-		d.k.Ping(a.Owner, pingID, d.pinged)
+		d.k.Ping(a.Owner, d.k.NIC(a.Interface), pingID, d.pinged)
 	}
 	for _, o := range d.w.members {
 		if o != d && (a.Of == "" || a.Of == o.Name) {

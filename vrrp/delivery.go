@@ -9,8 +9,8 @@ import (
 // delivery is the state of a router whose adverts cannot be sent, or do not arrive.
 //
 // Such a MASTER cannot hold the VIPs by VRRP: the others elect their own, and the two would announce
-// the VIPs in turn forever. So it yields to another MASTER whatever the priorities. With no other
-// MASTER it stays, since clients may still reach it. As a BACKUP it waits as long as priority 1, and
+// the VIPs in turn forever. So it yields to another MASTER whatever the priorities, unless yieldIsFutile.
+// With no other MASTER it stays, since clients may still reach it. As a BACKUP it waits as long as priority 1, and
 // preempts only after a trial advert has got through.
 type delivery struct {
 	failure     string

@@ -116,11 +116,26 @@ func (g *generator) newID() {
 	if !g.pushy || !g.hasQuorum() {
 		return
 	}
+	if g.noPings {
+		g.filterPings()
+		defer g.say("heal")
+	}
 	for _, id := range []int{61, 51} {
 		g.vrid = id
 		g.say("push spread=5s\n%s", g.conf(g.prio, ""))
 		g.run(25 * time.Second) // three waves
 		g.quiet()
+	}
+}
+
+// filterPings drops ICMP between the directors, so that the owner's replies do not make up for missed adverts.
+func (g *generator) filterPings() {
+	for _, from := range g.nodes {
+		for _, to := range g.nodes {
+			if from != to {
+				g.say("cut %s>%s proto=icmp", from, to)
+			}
+		}
 	}
 }
 
@@ -151,6 +166,10 @@ func (g *generator) deaf() {
 			g.say("cut %s>%s proto=vrrp", owner, n)
 			deaf++
 		}
+	}
+	// A backup that still heard the owner would undo its yield: see corpus/yield-to-deaf-backup-repeats.txt.
+	if g.noPings && deaf == len(g.nodes)-1 {
+		g.filterPings()
 	}
 	g.run(30 * time.Second)
 	if deaf == 1 && len(g.nodes) > 2 {

@@ -45,6 +45,7 @@ func Random(seed uint64) string {
 	g.ears = wire.NewStream(seed, "ears")
 	g.signs = wire.NewStream(seed, "sign_adverts").Below(6) == 0 && !g.lvs.on
 	g.watch = wire.NewStream(seed, "watch").Below(2) == 0
+	g.noPings = wire.NewStream(seed, "pings").Below(2) == 0 && !g.watch // a new filter causes a fast takeover
 	g.hand = wire.NewStream(seed, "hand")
 	if orders := wire.NewStream(seed, "orders"); orders.Below(4) == 0 {
 		g.orders = orders
@@ -72,6 +73,7 @@ type generator struct {
 	tried          bool // there was a push among the faults
 	leases         bool // takeover quorum
 	vrid           int  // of VI_1
+	noPings        bool // see filterPings
 	corrupts       bool // frames were altered
 	store          *wire.Stream
 	ears           *wire.Stream // see deaf

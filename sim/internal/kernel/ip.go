@@ -133,12 +133,12 @@ func (k *Kernel) handleEcho(n *NIC, f *wire.Frame, e wire.Echo) {
 		return
 	}
 	e.Type = wire.EchoReply
-	k.sendVia(f.IP.Src, packet{src: f.IP.Dst, echo: e})
+	k.sendVia(f.IP.Src, packet{src: f.IP.Dst, echo: e, scope: n})
 }
 
-// Ping sends an echo request.
-func (k *Kernel) Ping(dst netip.Addr, id, seq uint16) {
-	k.sendVia(k.nextHop(dst), packet{dst: dst, echo: wire.Echo{Type: wire.EchoRequest, ID: id, Seq: seq}})
+// Ping sends an echo request. Only a link-local IPv6 destination needs a scope.
+func (k *Kernel) Ping(dst netip.Addr, scope *NIC, id, seq uint16) {
+	k.sendVia(k.nextHop(dst), packet{dst: dst, scope: scope, echo: wire.Echo{Type: wire.EchoRequest, ID: id, Seq: seq}})
 }
 
 // PingOn sends an echo request from one NIC, if the destination is on its segment. confirm is MSG_CONFIRM.
@@ -154,6 +154,9 @@ func (k *Kernel) PingOn(n *NIC, dst netip.Addr, id uint16, confirm bool) {
 // sendVia routes a packet to a neighbour. A packet without a source gets the NIC's address.
 func (k *Kernel) sendVia(next netip.Addr, p packet) {
 	n := k.route(next)
+	if p.scope != nil && next.Is6() && next.IsLinkLocalUnicast() {
+		n = p.scope
+	}
 	if n == nil {
 		k.drops["no route"]++
 		return

@@ -41,7 +41,7 @@ func TestNeighbourLocktime(t *testing.T) {
 	if n.neigh[vip] != nil {
 		t.Fatal("a gratuitous ARP made an entry; arp_accept is 0")
 	}
-	c1.Ping(vip, 1, 1)
+	c1.Ping(vip, nil, 1, 1)
 	reply("d1")
 	reply("d2")
 	if e := n.neigh[vip]; e.mac != mac("d1") || e.state != neighReachable {

@@ -53,10 +53,11 @@ func (n *NIC) entry(a netip.Addr) *neighbour {
 
 // packet is an echo message or, if tcp is set, a TCP segment on its way to a neighbour.
 type packet struct {
-	src  netip.Addr
-	dst  netip.Addr // if invalid, the neighbour's address
-	echo wire.Echo
-	tcp  []byte
+	src   netip.Addr
+	dst   netip.Addr // if invalid, the neighbour's address
+	scope *NIC       // of a link-local destination
+	echo  wire.Echo
+	tcp   []byte
 	// conn, if set, is told when the neighbour cannot be resolved.
 	conn *Conn
 }
