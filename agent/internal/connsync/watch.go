@@ -41,9 +41,7 @@ func (s *Service) Watch(ctx context.Context) {
 			}
 			c.Todo = "clusterctl sync status"
 		} else if now.Audit != nil && now.Audit.Lasting > 0 {
-			c.Text = fmt.Sprintf("this director's IPVS table lacks at least %d of the owner's connections even after "+
-				"a repair, so they would break in a failover", copies.state(uint64(now.Audit.Lasting)))
-			c.Todo = "clusterctl sync verify"
+			c.Text, c.Todo = lastingLoss(now, copies.state(uint64(now.Audit.Lasting)))
 		}
 		s.self.SetCondition(c, "connection sync")
 		s.setLacking(now)
@@ -52,6 +50,16 @@ func (s *Service) Watch(ctx context.Context) {
 		s.self.SetCondition(crowded, "IPVS")
 		last = now
 	}
+}
+
+// lastingLoss describes the entries that a repair has not brought into the kernel.
+func lastingLoss(now api.Flows, count uint64) (text, todo string) {
+	what, effect, todo := "connections", "they would break", "clusterctl sync verify"
+	if onlyTemplates := len(now.Audit.LastingVIPs) == 0; onlyTemplates {
+		what, effect, todo = "sticky assignments", "those clients could change real servers", "clusterctl sync status"
+	}
+	return fmt.Sprintf("this director's IPVS table lacks at least %d of the owner's %s even after a repair, so %s in a "+
+		"failover", count, what, effect), todo
 }
 
 // The remark flows.crowded begins at crowdedFrom connections per bucket, and ends below crowdedUntil.

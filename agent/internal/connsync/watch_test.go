@@ -1,8 +1,12 @@
 package connsync
 
 import (
+	"net/netip"
+	"strings"
 	"testing"
 
+	"quorate/api"
+	"quorate/cluster/flows"
 	"quorate/node"
 )
 
@@ -28,5 +32,17 @@ func TestCrowd(t *testing.T) {
 			t.Errorf("%+v: the text changed to %q, which is logged again", step, c.Text)
 		}
 		last = c
+	}
+}
+
+// A former owner's kernel can keep an outdated template. That breaks no connection.
+func TestLastingLossOfTemplates(t *testing.T) {
+	now := api.Flows{Audit: &flows.AuditState{Missing: 1, Lasting: 1}}
+	if text, _ := lastingLoss(now, 1); strings.Contains(text, "break") || !strings.Contains(text, "sticky assignments") {
+		t.Errorf("a template is missing: %s", text)
+	}
+	now.Audit.LastingVIPs = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
+	if text, _ := lastingLoss(now, 1); !strings.Contains(text, "connections even after a repair, so they would break") {
+		t.Errorf("a connection is missing: %s", text)
 	}
 }
