@@ -137,8 +137,7 @@ func (d *desk) play(page string, steps []manual.Step) string {
 		}
 		out := d.until(s)
 		if !manual.Same(s.Output, out) {
-			d.Logf("%s# %s\n%s\n---- the page has\n%s", s.Host, s.Command, manual.Normal(out),
-				manual.Normal(s.Output))
+			d.Logf("the page has\n%s\n---- %s# %s\n%s", manual.Normal(s.Output), s.Host, s.Command, manual.Normal(out))
 			changes = append(changes, change{s, out})
 		}
 	}
