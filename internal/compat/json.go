@@ -20,7 +20,7 @@ func (s *source) printed(l list, command string, body *ast.BlockStmt, seen map[*
 	for call := range nodes[*ast.CallExpr](body) {
 		switch f := s.function(call.Fun); {
 		case f == nil:
-		case slices.Contains(printers, f.FullName()):
+		case isPrinter(f):
 			s.addValue(l, "json "+command, call.Args[0], s.info.TypeOf(call.Args[0]))
 		case f.FullName() == streaming+".printObject":
 			value := s.initialValue(body, call.Args[1])
@@ -82,6 +82,8 @@ var printers = []string{
 	"(*encoding/json.Encoder).Encode",
 	"encoding/json.Marshal",
 }
+
+func isPrinter(f *types.Func) bool { return slices.Contains(printers, withoutLayer(f.FullName())) }
 
 // addValue adds the fields of the expression e, which has type t. The constant keys of a map literal
 // count as fields.

@@ -53,7 +53,7 @@ func CheckNames(root string) error {
 //	vrrp.Instance.Step
 //
 // Fields and methods appear under each public name of their type, aliases included. A type that has no
-// public name, but that a public declaration exposes, has them under its own name.
+// public name, but that a public declaration exposes, has them under its own name, without a layer's folder.
 //
 // Names compiles nothing, and reads the files of all platforms and build tags.
 func Names(dir string) ([]string, error) {
@@ -114,7 +114,7 @@ func (s surface) follow(t types.Type) (parts []types.Type) {
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
 		if pkg := t.Obj().Pkg(); pkg != nil && !s.seen[t.Origin()] {
-			return s.addMembers(pkg.Path()+"."+t.Obj().Name(), t)
+			return s.addMembers(withoutLayer(pkg.Path())+"."+t.Obj().Name(), t)
 		}
 		return slices.Collect(t.TypeArgs().Types())
 	case *types.Map:

@@ -85,10 +85,12 @@ func build(src *source, scratch string) error {
 // rootCommand returns an expression for a program's root command, and the import that it needs.
 func (s *source) rootCommand(program string) (expr, imports string) {
 	if program == "clusterd" {
-		if s.files["internal/daemon"] == nil {
-			return "command()", ""
+		for dir := range s.files {
+			if withoutLayer(dir) == "internal/daemon" {
+				return "daemon.Command()", `"` + module + dir + `"`
+			}
 		}
-		return "daemon.Command()", `"` + module + `internal/daemon"`
+		return "command()", ""
 	}
 	main := s.packages[module+"cmd/"+program]
 	if main.Scope().Lookup("newRoot") != nil && program == "clusterctl" {

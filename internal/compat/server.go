@@ -75,7 +75,7 @@ func (s *source) exchange(l list, route string, body *ast.BlockStmt, seen map[*a
 	})
 	s.input(l, route, body, map[*ast.BlockStmt]bool{})
 	for call := range nodes[*ast.CallExpr](body) {
-		if f := s.function(call.Fun); f != nil && slices.Contains(printers, f.FullName()) {
+		if f := s.function(call.Fun); f != nil && isPrinter(f) {
 			s.addValue(l, "json "+route, call.Args[0], s.info.TypeOf(call.Args[0]))
 		}
 	}
