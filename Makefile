@@ -6,7 +6,7 @@ export GOFLAGS += -trimpath
 GO        ?= go
 VERSION   ?= $(shell scripts/version)
 LINT      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-LDFLAGS   := -s -w -X quorate/internal/buildinfo.Version=$(VERSION)
+LDFLAGS   := -s -w -X quorate/internal/base/buildinfo.Version=$(VERSION)
 # The packager runs on this machine, whatever GOARCH is. Sources without git history get the current date.
 PACKAGING  = SOURCE_DATE_EPOCH=$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || date +%s)} GOARCH= \
              $(GO) run ./packaging -version '$(VERSION)'
@@ -85,7 +85,7 @@ soak: peers
 
 lint:
 	$(GO) run $(LINT) run ./...
-	cd internal/compat/internal/apidiff && $(GO) run $(LINT) run ./...
+	cd internal/harness/compat/internal/apidiff && $(GO) run $(LINT) run ./...
 
 # Everything that a release consists of, into dist/: binaries, deb, rpm, tar, image, bill of materials, SHA256SUMS.
 ARCH ?= amd64,arm64

@@ -13,8 +13,8 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/api/health"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 // TestHostileAnswers has d1 ask a member that answers whatever it likes, with the key that d1

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"quorate/api"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // Three directors push different files at once: one takes effect, the others learn that they were

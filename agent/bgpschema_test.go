@@ -5,7 +5,7 @@ import (
 
 	"quorate/agent/rules"
 	"quorate/api"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // A member that is down may run a release without BGP, so the first push with a bgp block waits for it.

@@ -9,7 +9,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/api/health"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // A removed member that is started again, or whoever has its key, shows in the log and in status,

@@ -11,8 +11,8 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/api"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 // visit sends a request as a browser would, and returns the whole answer.

@@ -20,8 +20,8 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 	"quorate/node/host/generations"
 )

@@ -12,7 +12,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 const renewal = "clusterctl migrate --to etcd --etcd https://"

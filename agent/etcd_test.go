@@ -11,8 +11,8 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 func onEtcd(e *etcdtest.Cluster) *storage.EtcdAccess {

@@ -21,7 +21,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )

@@ -19,8 +19,8 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/api"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 // flood keeps n connections to an address open until the context ends, each begun by begin, and

@@ -15,8 +15,8 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 // largeRequest has one file of about 11 KiB for each service, so 1,500 make more than 16 MiB.

@@ -31,8 +31,8 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 const firstRelease = "506b534"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"quorate/agent/alert"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 // The leader tells people of a problem. Without a majority there is none, and one of the directors

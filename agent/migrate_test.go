@@ -14,8 +14,8 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 func migrate(t *testing.T, m *member, to *storage.EtcdAccess) (res MigrateResult, err error) {

@@ -8,7 +8,7 @@ import (
 
 	"quorate/agent/internal/local"
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/node"
 	"quorate/node/host/generations"
 	"quorate/node/host/supervisor"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // A remote client that stops reading, as behind a pager, still gets the whole answer.

@@ -13,8 +13,8 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/config"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/generations"
 	"quorate/node/host/statedir"
 )

@@ -14,9 +14,9 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
-	"quorate/internal/pulse"
-	"quorate/internal/testenv"
+	"quorate/internal/base/pulse"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 func identityOf(t *testing.T, m *member) *identity.Identity {

@@ -15,8 +15,8 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/generations"
 )
 

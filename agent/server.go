@@ -42,7 +42,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/holder"
-	"quorate/internal/procs"
+	"quorate/internal/base/procs"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )

@@ -14,7 +14,7 @@ import (
 	"quorate/agent/internal/httpreq"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/node/host/supervisor"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"quorate/agent/internal/monitor"
 	"quorate/api/health"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )

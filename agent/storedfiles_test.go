@@ -29,8 +29,8 @@ import (
 	"quorate/cluster/etcdstore/etcdtest"
 	"quorate/cluster/flows"
 	"quorate/cluster/holder"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 )
 

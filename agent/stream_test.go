@@ -8,7 +8,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/node/host/supervisor"
 )
 

@@ -26,8 +26,8 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
 	"quorate/cluster/stream"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 // intruder has a key, of whomever, and speaks to a member's port as it likes.

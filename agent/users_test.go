@@ -23,8 +23,8 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/judge"
 	"quorate/node/host/statedir"
 )

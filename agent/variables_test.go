@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"quorate/api"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 func TestVariables(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net/http"
 
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 )
 
 // errAlone is the answer of a clusterd without a cluster to what only a cluster could tell.

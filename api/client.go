@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/cluster"
-	"quorate/internal/control"
-	"quorate/internal/problem"
+	"quorate/internal/program/control"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

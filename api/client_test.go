@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/cluster"
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 )
 
 func TestRefusedConnections(t *testing.T) {

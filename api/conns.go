@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/ipvs"
 )
 

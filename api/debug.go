@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"time"
 
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 )
 
 // DebugFile is one file of a support bundle.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"quorate/internal/control"
-	"quorate/internal/problem"
+	"quorate/internal/program/control"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/node/doctor"
 )

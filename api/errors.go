@@ -8,8 +8,8 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/problem"
-	"quorate/internal/released"
+	"quorate/internal/rules/problem"
+	"quorate/internal/rules/released"
 )
 
 // Code says what kind of error an Error is. The word is part of the API; scripts may test it.

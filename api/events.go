@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

@@ -9,7 +9,7 @@ import (
 
 // hostCode matches the packages that a client must not link: kernel interfaces, drivers and stores.
 var hostCode = regexp.MustCompile(`netlink|nftables|netns|^github.com/(mdlayher|moby)/|^go\.etcd\.io/|` +
-	`^quorate/(node/host|agent|cmd|sim|internal/daemon|ipvs/kernel|checker/probe|cluster/(raft|etcd)store)(/|$)`)
+	`^quorate/(node/host|agent|cmd|sim|internal/program/daemon|ipvs/kernel|checker/probe|cluster/(raft|etcd)store)(/|$)`)
 
 func TestClientImportsNoHostCode(t *testing.T) {
 	cmd := exec.Command("go", "list", "-deps", "-f", `{{.ImportPath}} {{join .Imports " "}}`, "quorate/api/...")

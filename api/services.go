@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"slices"
 
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/node"
 )
 

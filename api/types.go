@@ -8,7 +8,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 	"quorate/node/announce"
 )

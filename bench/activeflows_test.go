@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/ipvs"
 )
 

@@ -22,7 +22,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/netns"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // servicesFile is a configuration of n virtual servers with 4 real servers each, every one

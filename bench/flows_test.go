@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/conntab"
-	"quorate/internal/testenv"
+	"quorate/internal/base/conntab"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/sim/netns"

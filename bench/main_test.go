@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 const binEnv = lab.BinEnv

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // routerScript runs one daemon in a new network namespace, with the command line of OpenStack Neutron. The

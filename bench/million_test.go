@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/conntab"
+	"quorate/internal/base/conntab"
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 	"quorate/ipvs/kernel"

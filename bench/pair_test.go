@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/net/ipv4"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/netns"
 )
 

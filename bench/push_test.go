@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 	"quorate/sim/netns"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // trackedCheck is one instance beside a vrrp_script, which runs only if the instance tracks it. keepalived 2.2.7

@@ -14,7 +14,7 @@ import (
 	"quorate/config/internal/lex"
 	"quorate/config/internal/schema"
 	"quorate/config/internal/syntax"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
 )
 
 // Cluster is the block cluster, of ours: what the directors of a cluster do together.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 func translate(text string) (string, config.Files, config.Diagnostics) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorate/config/internal/diag"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // Whatever the bytes: no panic, an end within a bounded time, positions inside the file,

@@ -9,7 +9,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"quorate/config/internal/schema"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 func compileSchema(t *testing.T) *jsonschema.Schema {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"quorate/config/internal/schema"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // disagree lists keywords whose examples keepalived 2.2.7 judges otherwise than values.tsv,

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"weak"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // memoPieces are what TestMemo makes files of: blocks that depend on nothing, and such as depend on

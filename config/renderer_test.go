@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestRenderer edits a file at random: who has read the one before must say the same of the next

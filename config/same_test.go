@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // A file full of faults, and what import makes of it, are the same to keepalived: it is asked for

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // hostJudges lists samples of which keepalived says something that only the host can know.

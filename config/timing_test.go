@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 func timingInstance(name string, vrid int, vips, more string) string {

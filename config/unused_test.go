@@ -9,7 +9,7 @@ import (
 )
 
 // A keyword without a rule ends up in Config.Settings, which nothing acts on. It must therefore not be listed as
-// supported. TestSupportedKeywordsAreUsed in internal/arch covers the keywords that have a field of their own.
+// supported. TestSupportedKeywordsAreUsed in internal/harness/arch covers the keywords that have a field of their own.
 func TestSupportedKeywordsHaveRules(t *testing.T) {
 	var walk func(p *schema.Block)
 	walk = func(p *schema.Block) {

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // testBGP announces a VIP to BIRD from inside the sandbox of the packaged unit, and upgrades the package.

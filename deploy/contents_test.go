@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // sh runs shell commands that must succeed, and returns their output. args become $1, $2 and so on.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // testInstaller runs the script behind "make install" with DESTDIR.

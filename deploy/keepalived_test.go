@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // keepalivedPair boots two hosts on which keepalived serves 192.168.2.240 from d1, and a client.

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // testPod builds the image of container/Containerfile, and fails over between two of its containers.

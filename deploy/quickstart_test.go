@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/manual"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/manual"
+	"quorate/internal/harness/testenv"
 )
 
 // testQuickStart walks a new user's way with a clock: from the package to three directors with a

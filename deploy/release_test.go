@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"quorate/agent/rules"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestRelease makes a release, installs it, and compares it with a build from a copy of the sources.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestExposure keeps clusterd's unit below what "systemd-analyze security" calls 3.5; keepalived's

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 var walkMoves = flag.String("moves", "", "the moves of TestRelease/walk, such as forward:2,reload:1, instead of seeded ones")

@@ -12,8 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"quorate/internal/routerlab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/routerlab"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/netns"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // A status lists 20 services with 16 real servers each. Notifications cover all of them. Meanwhile the

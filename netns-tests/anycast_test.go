@@ -15,8 +15,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"quorate/internal/routerlab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/routerlab"
+	"quorate/internal/harness/testenv"
 )
 
 const anycastNSD = `server:

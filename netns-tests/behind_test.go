@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // A backup whose cluster port is closed lives on and hears adverts. A push that adds an address

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/routerlab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/routerlab"
+	"quorate/internal/harness/testenv"
 )
 
 // routedVIP is in no subnet of the lab.

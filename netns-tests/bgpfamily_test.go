@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/routerlab"
+	"quorate/internal/harness/routerlab"
 	"quorate/sim/netns"
 )
 

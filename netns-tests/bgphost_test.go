@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/routerlab"
+	"quorate/internal/harness/routerlab"
 )
 
 // staysWith checks that the router sends routedVIP only to one director for some time.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/routerlab"
+	"quorate/internal/harness/routerlab"
 )
 
 // The router cannot compare the MEDs of two ASes, just like a spine above two racks. There is no BFD.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/dropin"
-	"quorate/internal/lab"
-	"quorate/internal/routerlab"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/routerlab"
+	"quorate/internal/program/dropin"
 )
 
 const operatedConf = `cluster {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 // ctlLimit bounds one clusterctl; in a guest everything is slow.

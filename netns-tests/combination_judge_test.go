@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/poll"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/poll"
 )
 
 // A promise is what the manual says about one step.

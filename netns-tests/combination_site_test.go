@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/routerlab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/routerlab"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/netns"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/netns-tests/scenarios"
 	"quorate/sim"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"quorate/internal/manual"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/manual"
+	"quorate/internal/harness/testenv"
 )
 
 var dashboardPicture = flag.String("dashboard-picture", "", "file for a picture of TestDashboardWithoutLVS")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // browser starts a real one on a host of the world.

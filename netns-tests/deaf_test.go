@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // drops has the switch drop what these nftables matches name, and nothing else; none: nothing.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // starvedKernel stands in for linux.uml. A guest is pinned to one CPU, so its four processes wait three

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/ipvs/kernel"
 	"quorate/sim/uml"
 )

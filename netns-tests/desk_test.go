@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/manual"
+	"quorate/internal/harness/manual"
 	"quorate/sim/machine"
 )
 

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 const (

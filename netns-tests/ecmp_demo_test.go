@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // ecmpDemo prepares "clusterctl demo --ecmp".

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/announce"
 	"quorate/sim/demo"
 	"quorate/sim/netns"

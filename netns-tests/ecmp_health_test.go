@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/routerlab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/routerlab"
+	"quorate/internal/harness/testenv"
 	"quorate/node/announce"
 	"quorate/sim/demo"
 )

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"quorate/examples"
-	"quorate/internal/poll"
-	"quorate/internal/routerlab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/routerlab"
+	"quorate/internal/harness/testenv"
 	"quorate/node/announce"
 	"quorate/sim/demo"
 )

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/demo"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"quorate/config"
-	"quorate/internal/lab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/testenv"
 )
 
 // twoArmed is a lab for testdata/two-armed.conf.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // remoteClient is an address in another subnet, which the directors reach by their default routes.

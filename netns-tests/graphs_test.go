@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // dashboard runs "clusterctl dashboard" on a host, logs in, and returns a function that fetches a page.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // graySite is a lab for faults that leave a director alive:

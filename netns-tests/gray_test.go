@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // grayCases are those that run outside a soak. Loss is not among them, because its times are a matter of chance.

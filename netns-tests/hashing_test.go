@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 const (

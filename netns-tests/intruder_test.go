@@ -20,7 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"quorate/cluster"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/generations"
 	"quorate/node/host/notify"
 	"quorate/node/host/supervisor"

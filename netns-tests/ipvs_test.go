@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/testenv"
 )
 
 // lvsDR is a lab for examples/lvs-dr.conf: directors, two real servers with the address on lo that

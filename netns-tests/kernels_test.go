@@ -15,7 +15,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"quorate/internal/testenv/oldkernel"
+	"quorate/internal/harness/testenv/oldkernel"
 	"quorate/node/host/hosttest"
 	"quorate/sim/netns"
 )

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/lab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/netns"
 	"quorate/sim/uml"
 )

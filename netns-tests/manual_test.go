@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/manual"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/manual"
+	"quorate/internal/harness/testenv"
 )
 
 var (
@@ -35,7 +35,7 @@ func needed(page string) []string {
 }
 
 // TestManual types what the pages of the manual tell their reader to type, in order, on machines of
-// its own, and compares what is printed. internal/manual says how a page is written.
+// its own, and compares what is printed. internal/harness/manual says how a page is written.
 func TestManual(t *testing.T) {
 	t.Parallel()
 	for _, p := range manualPages(t, false) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // docs/from-keepalived.md, without take-over: directors that run keepalived become a cluster

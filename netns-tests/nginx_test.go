@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/testenv"
 )
 
 // nginxConf answers with the name of its host.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // inbox is what a webhook has got.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 // secondReleaseJoins adds a director of c5548a8c to a cluster that this tree created. That

@@ -15,7 +15,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // startFromFile starts a standalone clusterd with all its workers.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // addedVIP is the VIP that withAddedVIP adds.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // A server runs on the directors themselves, and vip_probe names its port.

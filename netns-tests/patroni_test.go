@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/manual"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/manual"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 const (

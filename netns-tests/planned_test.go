@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/testenv"
 )
 
 // TestPlannedMoves moves a VIP between two directors with drain, undrain and failover, and finally

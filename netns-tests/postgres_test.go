@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/manual"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/manual"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 const (

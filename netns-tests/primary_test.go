@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/manual"
+	"quorate/internal/harness/manual"
 )
 
 // replicaVIP is the second VIP of examples/patroni.conf.

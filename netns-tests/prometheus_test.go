@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // Debian's Prometheus scrapes three directors with what "clusterctl prometheus" has printed. When

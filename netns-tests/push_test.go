@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // pushed is a configuration of two instances, each with an address that no push touches.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // A demand is what a test asks of the CPUs. Waiting tests start in this order, and the longest of

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/manual"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/manual"
+	"quorate/internal/harness/testenv"
 )
 
 // redisPrimaryConf returns the manual's file for Redis.

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/testenv"
 )
 
 // Commits that directors may run when they are upgraded to this tree.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // An ordinary user plays a scenario on real kernels, in namespaces and with guests: no root, no

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/netns-tests/scenarios"
 	"quorate/sim"
 	"quorate/sim/netns"

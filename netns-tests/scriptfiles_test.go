@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 // The policy's hint makes a push succeed, and push and doctor then name a script that differs. Each host has

@@ -19,7 +19,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/netns"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // standalone starts clusterd with a file and no cluster, as keepalived is started.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 // Sync is broken behind clusterd's back, on either side. It says so with a count, and repairs the loss.

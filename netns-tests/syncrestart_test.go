@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // readBy returns how many bytes a process has read from files, such as the kernel's list of connections.

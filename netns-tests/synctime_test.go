@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/lab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/testenv"
 )
 
 // syncTimeout is every timeout of testdata/synctime.conf.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 // TestIPVSBesideKeepalived covers daemons that share one kernel's IPVS table.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // takeOverConf has every way in which an instance tells keepalived's state: by its VIP, on a virtual interface,

@@ -8,7 +8,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // debianKeepalived returns the command that runs the keepalived of a Debian suite.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // Of examples/lvs-dr.conf: advert_int 1 and the priorities.

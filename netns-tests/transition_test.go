@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // The same scenario with keepalived in one place and with ours there: the owner, a keepalived, is

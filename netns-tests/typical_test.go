@@ -13,8 +13,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/netns"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 // web answers on a host's port 80 with the host's name. stop closes the port.

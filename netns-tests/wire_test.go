@@ -15,7 +15,7 @@ import (
 	"github.com/google/gopacket/layers"
 	"github.com/google/gopacket/pcapgo"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 const (

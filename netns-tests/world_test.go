@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
-	"quorate/internal/testenv/oldkernel"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/harness/testenv/oldkernel"
 	"quorate/sim/netns"
 )
 

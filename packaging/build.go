@@ -15,7 +15,7 @@ func (r *release) build(dir, goos, arch string) error {
 	progress("compiling for %s/%s", goos, arch)
 	// Without the state of the repository, which a copy of the sources does not have.
 	_, err := r.run([]string{"GOOS=" + goos, "GOARCH=" + arch}, "go", "build", "-buildvcs=false",
-		"-ldflags", "-s -w -buildid= -X quorate/internal/buildinfo.Version="+r.version, "-o", dir+"/",
+		"-ldflags", "-s -w -buildid= -X quorate/internal/base/buildinfo.Version="+r.version, "-o", dir+"/",
 		"./cmd/...")
 	return err
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // After a partition both directors own both addresses of a vrrp_sync_group. When each has the

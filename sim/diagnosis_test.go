@@ -16,8 +16,8 @@ import (
 	"quorate/api/health"
 	"quorate/api/overview"
 	"quorate/api/why"
-	"quorate/internal/problem"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"quorate/api/health"
-	"quorate/internal/forecast"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/rules/forecast"
 	"quorate/node/directors"
 )
 

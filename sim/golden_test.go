@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/gopacket/pcapgo"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
 )

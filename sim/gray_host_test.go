@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"quorate/internal/fitness"
-	healing "quorate/internal/heal"
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/fitness"
+	healing "quorate/internal/rules/heal"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node"
 	"quorate/node/directors"
 )

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/fitness"
-	healing "quorate/internal/heal"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/rules/fitness"
+	healing "quorate/internal/rules/heal"
 	"quorate/node"
 )
 

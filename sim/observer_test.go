@@ -7,7 +7,7 @@ import (
 
 	"quorate/api"
 	"quorate/api/health"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/sim/wire"
 )

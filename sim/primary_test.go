@@ -8,7 +8,7 @@ import (
 
 	"quorate/api/health"
 	"quorate/api/why"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

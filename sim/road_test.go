@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 )
 

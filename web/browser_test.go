@@ -18,7 +18,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"quorate/api"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 var pictures = flag.String("pictures", "", "directory for a picture of each state")

@@ -15,7 +15,7 @@ import (
 	"quorate/api"
 	"quorate/api/live"
 	"quorate/config"
-	"quorate/internal/textdiff"
+	"quorate/internal/base/textdiff"
 )
 
 // generation shows what a generation has changed.

@@ -10,7 +10,7 @@ import (
 	"quorate/api/apitest"
 	"quorate/api/health"
 	"quorate/cluster"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

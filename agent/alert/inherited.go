@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"quorate/internal/problem"
-	"quorate/internal/released"
+	"quorate/internal/rules/problem"
+	"quorate/internal/rules/released"
 )
 
 // inherited are the open alerts of releases up to 25d85773, whose keys came from a problem's text.

@@ -10,7 +10,7 @@ import (
 
 	"quorate/api/health"
 	"quorate/config"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

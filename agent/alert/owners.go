@@ -9,7 +9,7 @@ import (
 
 	"quorate/api/health"
 	"quorate/config"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 // ownerSeparator joins the owners of an instance in the state of its record during a split brain.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 // movesTo shows a new owner, and the reasons that the journals give.

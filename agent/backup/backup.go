@@ -13,7 +13,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/userfile"
+	"quorate/internal/base/userfile"
 )
 
 // format is that of the lines. A program reads those that are not newer than it is.

@@ -12,7 +12,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/rules"
 	"quorate/cluster"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // Each context that release c5548a8c wrote has the directors of its backup, and the private key of

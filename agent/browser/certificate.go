@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"quorate/agent/identity"
-	"quorate/internal/userfile"
+	"quorate/internal/base/userfile"
 )
 
 // Certificates has the one that browsers get. Unless the operator has put his own into the file,

@@ -23,8 +23,8 @@ import (
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/pulse"
-	"quorate/internal/released"
+	"quorate/internal/base/pulse"
+	"quorate/internal/rules/released"
 	"quorate/node/host/statedir"
 )
 

@@ -16,8 +16,8 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/pulse"
-	"quorate/internal/released"
+	"quorate/internal/base/pulse"
+	"quorate/internal/rules/released"
 )
 
 // maxMembers limits JoinOptions.Members.

@@ -12,7 +12,7 @@ import (
 	"quorate/agent/journal"
 	"quorate/api"
 	"quorate/api/health"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

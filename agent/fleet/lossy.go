@@ -8,7 +8,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 )
 

@@ -16,7 +16,7 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/cluster/stream"
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 )
 
 // Members are those of the cluster, as one of them reaches them.

@@ -13,9 +13,9 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
-	"quorate/internal/problem"
-	"quorate/internal/pulse"
-	"quorate/internal/released"
+	"quorate/internal/base/pulse"
+	"quorate/internal/rules/problem"
+	"quorate/internal/rules/released"
 )
 
 // StatusBudget is how long status waits for another member: an operator in an incident must not.

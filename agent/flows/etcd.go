@@ -8,7 +8,7 @@ import (
 
 	"quorate/cluster/etcdstore"
 	"quorate/cluster/flows"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // inEtcd is the Log in the etcd that has the cluster's store.

@@ -17,7 +17,7 @@ import (
 	"quorate/cluster/etcdstore"
 	"quorate/cluster/etcdstore/etcdtest"
 	"quorate/cluster/flows"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // etcdLogs opens the stores of three directors in an etcd, and their logs.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"quorate/cluster/flows"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // confirmPause is for a log that cannot be asked now.

@@ -15,7 +15,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/flows"
 	"quorate/cluster/raftstore"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // GroupConfig says how a director takes part in the raft group.

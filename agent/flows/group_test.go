@@ -24,8 +24,8 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/flows"
 	"quorate/cluster/raftstore"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs/connsync"
 )
 

@@ -9,7 +9,7 @@ import (
 	"quorate/cluster/etcdstore"
 	"quorate/cluster/flows"
 	"quorate/cluster/raftstore"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // Place is the Log where the cluster's store is: in a raft group of the directors, or in their

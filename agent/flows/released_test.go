@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"quorate/cluster/flows"
-	"quorate/internal/compat/stored"
+	"quorate/internal/harness/compat/stored"
 	"quorate/ipvs/connsync"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/flows"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/ipvs/connsync"
 	"quorate/node/host/supervisor"
 )

@@ -7,11 +7,11 @@ import (
 	"quorate/api"
 	"quorate/api/remote"
 	"quorate/cluster"
-	"quorate/internal/durable"
-	"quorate/internal/memberkey"
+	"quorate/internal/base/durable"
+	"quorate/internal/program/memberkey"
 )
 
-// Names that moved to api/remote, internal/memberkey and internal/durable.
+// Names that moved to api/remote, internal/program/memberkey and internal/base/durable.
 
 type Context = remote.Context
 

@@ -12,7 +12,7 @@ import (
 	"fmt"
 
 	"quorate/cluster"
-	"quorate/internal/memberkey"
+	"quorate/internal/program/memberkey"
 )
 
 // ServerName is what programs call a director that know no keys but only certificates, such as

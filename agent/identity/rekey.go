@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"quorate/cluster"
-	"quorate/internal/memberkey"
+	"quorate/internal/program/memberkey"
 )
 
 // Blocks of node.key beside the key itself, of a director that has had another one.

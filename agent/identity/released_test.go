@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"quorate/internal/compat/stored"
+	"quorate/internal/harness/compat/stored"
 )
 
 func TestReleasedIdentity(t *testing.T) {

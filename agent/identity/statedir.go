@@ -17,7 +17,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
-	"quorate/internal/durable"
+	"quorate/internal/base/durable"
 	"quorate/node/host/statedir"
 )
 

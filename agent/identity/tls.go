@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"time"
 
-	"quorate/internal/memberkey"
+	"quorate/internal/program/memberkey"
 )
 
 // Protocols that share a member's port, distinguished by ALPN.

@@ -15,7 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node/host/statedir"
 )
 

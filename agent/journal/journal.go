@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"quorate/agent/identity"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 )
 

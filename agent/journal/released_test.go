@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/compat/stored"
+	"quorate/internal/harness/compat/stored"
 	"quorate/node"
 )
 

@@ -9,7 +9,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/cluster"
 	"quorate/cluster/holder"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node/host/clock"
 )
 

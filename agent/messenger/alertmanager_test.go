@@ -21,8 +21,8 @@ import (
 	"quorate/agent/alert"
 	"quorate/api/health"
 	"quorate/config"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/clock"
 )
 

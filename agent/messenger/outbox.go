@@ -12,7 +12,7 @@ import (
 
 	"quorate/agent/alert"
 	"quorate/agent/webhook"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node/host/notify"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"quorate/agent/alert"
 	"quorate/config"
-	"quorate/internal/compat/stored"
+	"quorate/internal/harness/compat/stored"
 )
 
 // The record of sent notifications loads whole, and still names the receiver that lacks an alert.

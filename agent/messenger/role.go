@@ -9,7 +9,7 @@ import (
 	"quorate/agent/fleet"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // watchRole finds out until ctx ends whether this director is the one to send.

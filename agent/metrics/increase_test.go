@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"quorate/api"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/announce"

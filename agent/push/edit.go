@@ -14,7 +14,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // Edit is a change to the active files that is made on the director.

@@ -13,8 +13,8 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/rollout"
 	"quorate/config"
-	"quorate/internal/problem"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

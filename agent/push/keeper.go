@@ -8,7 +8,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/rollout"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // keeper ends trials of which nothing more is heard.

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"quorate/internal/compat/stored"
+	"quorate/internal/harness/compat/stored"
 )
 
 func TestReleasedRefusals(t *testing.T) {

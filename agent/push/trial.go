@@ -14,7 +14,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/rollout"
 	"quorate/config"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/node/directors"
 )

@@ -19,7 +19,7 @@ import (
 	"quorate/agent/alert"
 	"quorate/agent/internal/mss"
 	"quorate/config"
-	"quorate/internal/userfile"
+	"quorate/internal/base/userfile"
 	"quorate/node/host/notify"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"quorate/internal/forecast"
-	"quorate/internal/problem"
+	"quorate/internal/rules/forecast"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"quorate/api/apitest"
 	"quorate/api/health"
-	"quorate/internal/fitness"
-	"quorate/internal/problem"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 // clockWarning is the difference between clocks from which journals are hard to read together and a

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/fitness"
-	"quorate/internal/problem"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

@@ -1,7 +1,7 @@
 package health
 
 import (
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node/doctor"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"quorate/api/apitest"
 	"quorate/api/health"
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 )
 

@@ -8,9 +8,9 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
-	"quorate/internal/fitness"
-	"quorate/internal/forecast"
-	"quorate/internal/problem"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/forecast"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

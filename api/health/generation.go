@@ -6,8 +6,8 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/problem"
-	"quorate/internal/released"
+	"quorate/internal/rules/problem"
+	"quorate/internal/rules/released"
 )
 
 // IsTrial reports whether p says that the active generation is provisional. Nothing is wrong then, but

@@ -9,7 +9,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {

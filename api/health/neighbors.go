@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/node/announce"
 )

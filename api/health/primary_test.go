@@ -6,7 +6,7 @@ import (
 
 	"quorate/api/apitest"
 	"quorate/api/health"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

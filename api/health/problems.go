@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"quorate/api"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

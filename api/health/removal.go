@@ -6,7 +6,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 // mergeRemoval says what a removed member cannot learn from its own copy of the store. Who has a

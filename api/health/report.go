@@ -8,8 +8,8 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/problem"
-	"quorate/internal/released"
+	"quorate/internal/rules/problem"
+	"quorate/internal/rules/released"
 	"quorate/node"
 )
 

@@ -12,7 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/node/directors"

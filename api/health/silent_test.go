@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"quorate/cluster"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 func TestAnsweredPingLeavesTheNetworkSuspect(t *testing.T) {

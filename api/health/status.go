@@ -11,8 +11,8 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/fitness"
-	"quorate/internal/problem"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

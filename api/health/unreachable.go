@@ -10,8 +10,8 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
-	"quorate/internal/problem"
-	"quorate/internal/released"
+	"quorate/internal/rules/problem"
+	"quorate/internal/rules/released"
 	"quorate/node"
 )
 

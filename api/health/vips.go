@@ -10,7 +10,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 // lateWarning is when the lateness of a worker becomes a problem: an advert that comes so late is

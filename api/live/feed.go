@@ -11,7 +11,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/api/overview"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 )
 

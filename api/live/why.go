@@ -12,7 +12,7 @@ import (
 	"quorate/api/health"
 	"quorate/api/why"
 	"quorate/config"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

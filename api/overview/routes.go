@@ -6,7 +6,7 @@ import (
 
 	"quorate/api"
 	"quorate/api/health"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node/announce"
 )
 

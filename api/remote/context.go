@@ -19,10 +19,10 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/durable"
-	"quorate/internal/memberkey"
-	"quorate/internal/textfile"
-	"quorate/internal/userfile"
+	"quorate/internal/base/durable"
+	"quorate/internal/base/textfile"
+	"quorate/internal/base/userfile"
+	"quorate/internal/program/memberkey"
 )
 
 // Context is the content of a context file: a user's credentials and the directors' addresses.

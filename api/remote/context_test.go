@@ -8,8 +8,8 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/memberkey"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/memberkey"
 )
 
 // The key of a sealed context is nowhere in its file, and comes back with the passphrase only.

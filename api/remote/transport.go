@@ -20,7 +20,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/memberkey"
+	"quorate/internal/program/memberkey"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/memberkey"
+	"quorate/internal/program/memberkey"
 )
 
 // Everybody's file still has the key of a director that was removed, or had another key before.

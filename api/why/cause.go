@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/vrrp"
 )

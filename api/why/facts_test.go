@@ -7,7 +7,7 @@ import (
 
 	"quorate/api/apitest"
 	"quorate/api/why"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/vrrp"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorate/internal/released"
+	"quorate/internal/rules/released"
 	"quorate/node"
 )
 

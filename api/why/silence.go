@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"quorate/cluster/holder"
-	"quorate/internal/fitness"
-	"quorate/internal/problem"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/vrrp"
 )

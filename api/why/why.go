@@ -11,8 +11,8 @@ import (
 
 	"quorate/api"
 	"quorate/api/health"
-	"quorate/internal/problem"
-	"quorate/internal/released"
+	"quorate/internal/rules/problem"
+	"quorate/internal/rules/released"
 	"quorate/node"
 	"quorate/vrrp"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/youmark/pkcs8"
 
 	"quorate/config"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
 )
 
 // Codes of the findings of [JudgeSSL].

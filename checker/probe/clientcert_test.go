@@ -13,7 +13,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestSSLBlock loads keys that OpenSSL wrote, and presents those that load to a server.

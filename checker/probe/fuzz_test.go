@@ -14,7 +14,7 @@ import (
 	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // sane is what holds of every result, whatever a server has said: operators get one short line, and

@@ -18,7 +18,7 @@ import (
 	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // check reads the block of a real server's check as the file has it.

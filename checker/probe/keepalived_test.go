@@ -18,7 +18,7 @@ import (
 	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host"
 )
 

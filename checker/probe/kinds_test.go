@@ -16,7 +16,7 @@ import (
 	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestMail shows an SMTP_CHECK with servers that answer as they should, and otherwise.

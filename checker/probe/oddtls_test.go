@@ -21,7 +21,7 @@ import (
 	"sync"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 func (s *oddSite) openssl(args string) {

@@ -14,7 +14,7 @@ import (
 	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestPath asks real servers in namespaces for a service's address, as IPVS sends clients there:

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 func url(pattern string, options ...string) *config.URL {

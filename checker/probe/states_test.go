@@ -18,7 +18,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // what a server of each kind says, when it is well, in the pieces in which it says it.

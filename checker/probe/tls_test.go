@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 func TestTLSConnectionsToFailedServers(t *testing.T) {

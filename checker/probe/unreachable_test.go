@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/checker/probe"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // networkCheck is a type of check that sends packets, with settings that a healthy server passes.

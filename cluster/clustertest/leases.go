@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 func rangeAt(t *testing.T, s cluster.Store, p string) {

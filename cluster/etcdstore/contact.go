@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // contact is how this member stands with the etcd.

@@ -7,7 +7,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // Each log of a director retries after a random pause of its own. When one has reached etcd again, the other

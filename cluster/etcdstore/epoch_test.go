@@ -12,7 +12,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // A removal changes the cluster secret. A member that joins afterwards has only the new secret, and

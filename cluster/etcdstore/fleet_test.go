@@ -15,7 +15,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // fleet is many clusters of three directors on one etcd of three members, all on this machine.

@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // A running member and a restarted one both refuse a newer or invalid layout version. They write

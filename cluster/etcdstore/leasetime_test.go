@@ -7,7 +7,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // The lease of a leader that died ends while that leader's key in etcd would still last for an hour.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/durable"
+	"quorate/internal/base/durable"
 )
 
 // position is a place in the log.

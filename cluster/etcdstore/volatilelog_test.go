@@ -12,7 +12,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 type testLog = Log[*cluster.Keyspace]

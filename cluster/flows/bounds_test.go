@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs/connsync"
 )
 

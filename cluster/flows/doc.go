@@ -21,7 +21,7 @@
 // Relay is one director's part: a machine between its kernel and the log. It decides what to
 // propose, what to leave out when there is too much, what to give to the kernel, and when this
 // director knows as much as the others. Until then it is not fit to take an address from a living
-// owner (package internal/fitness).
+// owner (package internal/rules/fitness).
 //
 //	r.Step(now, table, event)    from the kernel, the log, the host
 //	for _, a := range r.Ready()  Propose, Inject, Scan, Count, Probe, Flushed, Behind, Caught, Complete, Settled

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // host is a director with its Former, in a model of the store and of raft.

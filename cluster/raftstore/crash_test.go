@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 // crash ends a member as a killed process would: what the store has not synced is what the files

@@ -22,7 +22,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/replica"
-	"quorate/internal/durable"
+	"quorate/internal/base/durable"
 )
 
 // Disk keeps what raft must not forget. The store calls Load first, and from one goroutine at a

@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // faultyDisk refuses writes while err is set. As on a full disk, part of what it refuses may be

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // TestFound: members who begin a store together have what each of them was given. One that was

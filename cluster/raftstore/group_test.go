@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // tally is a state machine that is no key-value map: it adds up numbers.

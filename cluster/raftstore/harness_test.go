@@ -27,8 +27,8 @@ import (
 	"go.uber.org/goleak"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 func TestMain(m *testing.M) {

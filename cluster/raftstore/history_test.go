@@ -16,8 +16,8 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/clustertest"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 func TestConformance(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // intruder speaks the port's frames with the rights of a member, whose host he has taken over.

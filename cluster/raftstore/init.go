@@ -13,7 +13,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/replica"
-	"quorate/internal/durable"
+	"quorate/internal/base/durable"
 )
 
 // Bootstrap creates the store of the first member of a new cluster below dir, which must not hold

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // TestLeaseNeedsAllMembers: an older program would skip what has to do with leases, and hold other

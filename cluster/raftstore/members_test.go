@@ -17,8 +17,8 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/replica"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 // TestJoinUnderLoad: a member joins while others write, becomes a voter by itself and has

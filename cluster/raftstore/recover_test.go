@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // TestRecover: the last member goes on alone with all that it has on disk, and those that were

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // countingRules allow everything, and count the writes that they judge.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // The member list names each member's key. It reaches the owner of the listener after every change

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"quorate/cluster"
-	"quorate/internal/durable"
+	"quorate/internal/base/durable"
 )
 
 // syncBytes is how much of a state is written between two syncs. The log has its own, which may

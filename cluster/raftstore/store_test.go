@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 func TestSingleMember(t *testing.T) {

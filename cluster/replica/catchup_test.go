@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // catchUpLimit is the time after the last fault within which every member must be current.

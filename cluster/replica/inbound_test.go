@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"quorate/cluster"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestInbound shows what becomes of messages of a hostile member, the third of three. The first

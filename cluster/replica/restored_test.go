@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestRestored: members whose disks are put back to older copies, while others know more, are

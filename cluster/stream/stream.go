@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 const (

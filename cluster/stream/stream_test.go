@@ -16,7 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"quorate/cluster"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"quorate/internal/buildinfo"
+	"quorate/internal/base/buildinfo"
 	"quorate/node/host/speaker"
 	"quorate/node/host/supervisor"
 )

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/console"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/console"
 )
 
 // services returns a file with n services, each with four real servers that have HTTP checks.

@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"quorate/api"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // patient is a host in a network namespace, with eth0 and eth1.

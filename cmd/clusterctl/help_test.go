@@ -6,9 +6,9 @@ import (
 
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/helpcmd"
-	"quorate/internal/daemon"
-	"quorate/internal/manpage"
-	"quorate/internal/manual"
+	"quorate/internal/base/manpage"
+	"quorate/internal/harness/manual"
+	"quorate/internal/program/daemon"
 )
 
 // The help of every command of clusterctl and clusterd fits a terminal and has readable defaults.

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/console"
 )
 
 func writeFiles(t testing.TB, files map[string]string) {

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"quorate/agent"
-	"quorate/internal/buildinfo"
-	"quorate/internal/console"
-	"quorate/internal/daemon"
-	"quorate/internal/memcap"
+	"quorate/internal/base/buildinfo"
+	"quorate/internal/base/memcap"
+	"quorate/internal/program/console"
+	"quorate/internal/program/daemon"
 )
 
 func main() {

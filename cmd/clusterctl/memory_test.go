@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // peakHeap returns the most memory that was in use at any of the collections during work.

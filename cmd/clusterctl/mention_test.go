@@ -6,7 +6,7 @@ import (
 
 	"quorate/api/live"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/manual"
+	"quorate/internal/harness/manual"
 )
 
 // TestCommandsExist: what the manual tells its reader to type, and what hints and messages tell an
@@ -14,7 +14,7 @@ import (
 func TestCommandsExist(t *testing.T) {
 	root, found := newRoot(new(cli.Session)), 0
 	err := manual.Everywhere("../..", func(path string, m manual.Mention, strict bool) {
-		if strings.Contains(path, "internal/compat/") { // it runs wrong commands to record their exit status
+		if strings.Contains(path, "internal/harness/compat/") { // it runs wrong commands to record their exit status
 			return
 		}
 		found++

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // TestProbe runs the checks of a file against servers of this test, and takes the digest of a page

@@ -22,10 +22,10 @@ import (
 	"quorate/cmd/clusterctl/internal/statuscmd"
 	"quorate/cmd/clusterctl/internal/takeovercmd"
 	"quorate/cmd/clusterctl/internal/varcmd"
-	"quorate/internal/buildinfo"
-	"quorate/internal/console"
-	"quorate/internal/manpage"
-	"quorate/internal/memcap"
+	"quorate/internal/base/buildinfo"
+	"quorate/internal/base/manpage"
+	"quorate/internal/base/memcap"
+	"quorate/internal/program/console"
 )
 
 // execute runs one command line and returns the exit code.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // A command that undoes another one accepts --yes if that one does.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // underLimit runs a shell command with an address space limit in KiB. Its standard output is discarded.

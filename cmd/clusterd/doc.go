@@ -1,6 +1,6 @@
 // Command clusterd runs on every director. All of it is package daemon.
 package main
 
-import "quorate/internal/daemon"
+import "quorate/internal/program/daemon"
 
 func main() { daemon.Main(nil) }

@@ -4,8 +4,8 @@ import (
 	"flag"
 	"testing"
 
-	"quorate/internal/manpage"
-	"quorate/internal/manual"
+	"quorate/internal/base/manpage"
+	"quorate/internal/harness/manual"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate docs/reference/cli.md")

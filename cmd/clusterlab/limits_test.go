@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 func TestBadFilesAreRefused(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"quorate/internal/buildinfo"
-	"quorate/internal/console"
-	"quorate/internal/manpage"
+	"quorate/internal/base/buildinfo"
+	"quorate/internal/base/manpage"
+	"quorate/internal/program/console"
 	"quorate/sim/real"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/manual"
+	"quorate/internal/harness/manual"
 )
 
 // TestCommandsExist does for the commands of this program what the test of that name does for

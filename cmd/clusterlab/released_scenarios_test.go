@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/compat"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/compat"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/report"
 	"quorate/sim/scenario"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"quorate/api"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/sim"
 	"quorate/sim/rehearsal"
 	"quorate/sim/report"

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"quorate/internal/console"
-	"quorate/internal/userfile"
+	"quorate/internal/base/userfile"
+	"quorate/internal/program/console"
 	"quorate/netns-tests/scenarios"
 )
 

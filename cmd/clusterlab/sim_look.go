@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/sim/scenario"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"quorate/api"
-	"quorate/internal/console"
-	"quorate/internal/userfile"
+	"quorate/internal/base/userfile"
+	"quorate/internal/program/console"
 	"quorate/sim"
 	"quorate/sim/report"
 	"quorate/sim/scenario"

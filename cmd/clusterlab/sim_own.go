@@ -12,7 +12,7 @@ import (
 
 	"quorate/api"
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node/host/conffile"
 	"quorate/sim"
 	"quorate/sim/rehearsal"

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"quorate/internal/console"
-	"quorate/internal/sibling"
+	"quorate/internal/base/sibling"
+	"quorate/internal/program/console"
 	"quorate/sim"
 	"quorate/sim/netns"
 	"quorate/sim/real"

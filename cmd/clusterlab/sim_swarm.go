@@ -21,7 +21,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/sim"
 	"quorate/sim/corpus"
 	"quorate/sim/report"

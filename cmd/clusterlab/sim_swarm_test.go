@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/sim"
 	"quorate/sim/report"
 )

@@ -18,8 +18,8 @@ import (
 	"github.com/google/gopacket/pcapgo"
 	"github.com/spf13/cobra"
 
-	"quorate/internal/console"
-	"quorate/internal/userfile"
+	"quorate/internal/base/userfile"
+	"quorate/internal/program/console"
 	"quorate/vrrp/capture"
 )
 

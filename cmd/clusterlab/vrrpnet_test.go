@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/console"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/console"
 	"quorate/sim/netns"
 	"quorate/vrrp/capture"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // On a terminal, output fits the width and has the same words as in a pipe.

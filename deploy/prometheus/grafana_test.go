@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestDashboard: a Prometheus that has scraped a director finds data for every query of the Grafana

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // healthy are the series of each director, with a value every 15 s, while d1 owns VI_1 and serves

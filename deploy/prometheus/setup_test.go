@@ -10,7 +10,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestScript: whatever a prometheus.yml looks like, it has the job and the alerts afterwards, once,

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs/ipvstest"
 )
 

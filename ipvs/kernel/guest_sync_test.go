@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 )

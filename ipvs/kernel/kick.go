@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 )

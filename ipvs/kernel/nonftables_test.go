@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv/oldkernel"
+	"quorate/internal/harness/testenv/oldkernel"
 	"quorate/ipvs/ipvstest"
 	"quorate/node/host/hosttest"
 )

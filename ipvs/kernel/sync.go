@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 )

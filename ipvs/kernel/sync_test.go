@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 )

@@ -8,8 +8,8 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"quorate/internal/fitness"
-	"quorate/internal/forecast"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/forecast"
 	"quorate/node"
 	"quorate/vrrp"
 )

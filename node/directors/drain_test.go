@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorate/internal/released"
+	"quorate/internal/rules/released"
 	"quorate/node"
 	"quorate/vrrp"
 )

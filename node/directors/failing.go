@@ -5,7 +5,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"quorate/internal/forecast"
+	"quorate/internal/rules/forecast"
 	"quorate/node"
 	"quorate/vrrp"
 )

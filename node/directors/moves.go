@@ -9,7 +9,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"quorate/internal/forecast"
+	"quorate/internal/rules/forecast"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/vrrp"

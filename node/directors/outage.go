@@ -3,7 +3,7 @@ package directors
 import (
 	"slices"
 
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 	"quorate/vrrp"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/forecast"
+	"quorate/internal/rules/forecast"
 	"quorate/node"
 )
 

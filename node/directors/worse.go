@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"quorate/internal/problem"
-	"quorate/internal/released"
+	"quorate/internal/rules/problem"
+	"quorate/internal/rules/released"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/vrrp"

@@ -8,7 +8,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/config"
-	"quorate/internal/conntab"
+	"quorate/internal/base/conntab"
 	"quorate/node"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net"
 	"os"
 
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/node/host/internal/ctlsock"
 	"quorate/node/host/internal/query"
 )

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs"
 	"quorate/ipvs/ipvstest"
 	"quorate/ipvs/kernel"

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/conffile"
 	"quorate/node/host/hosttest"
 )

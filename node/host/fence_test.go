@@ -17,7 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs/kernel"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/nft"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/nft"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/judge"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/generations"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/workertest"

@@ -3,7 +3,7 @@ package host
 import (
 	"testing"
 
-	"quorate/internal/testenv/oldkernel"
+	"quorate/internal/harness/testenv/oldkernel"
 )
 
 // TestOnOldKernel repeats the tests of code that falls back on Linux 4.18.

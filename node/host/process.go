@@ -4,7 +4,7 @@ import (
 	"context"
 	"os"
 
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 	"quorate/ipvs/kernel"
 	"quorate/node/host/internal/asynclog"
 	"quorate/node/host/internal/loop"

@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/hosttest"
 )
 

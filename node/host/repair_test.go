@@ -13,7 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/rtnetlink"
 	"quorate/sim/wire"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/hosttest"
 )
 

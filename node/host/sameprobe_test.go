@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs/ipvstest"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/workertest"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/procs"
+	"quorate/internal/base/procs"
 	"quorate/ipvs"
 	"quorate/node/host/generations"
 	"quorate/node/host/internal/checkpoint"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/lab"
-	"quorate/internal/poll"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/poll"
 	"quorate/sim/netns"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 const (

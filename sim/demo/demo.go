@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"quorate/internal/lab"
-	"quorate/internal/sibling"
+	"quorate/internal/base/sibling"
+	"quorate/internal/harness/lab"
 	"quorate/sim/netns"
 )
 

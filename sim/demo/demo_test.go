@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 // The best level that works is taken, and what a user asked for is taken or refused, never

@@ -34,5 +34,5 @@
 // # Reading order
 //
 // demo.go chooses where to run, show.go is the sequence of events, cluster.go sets up the cluster,
-// and report.go says what came of it. shell.go is for [Shell]. The client is that of internal/lab.
+// and report.go says what came of it. shell.go is for [Shell]. The client is that of internal/harness/lab.
 package demo

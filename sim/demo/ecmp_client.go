@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/poll"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/poll"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/sim/held"

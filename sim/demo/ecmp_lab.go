@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/routerlab"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/routerlab"
 	"quorate/sim/netns"
 )
 

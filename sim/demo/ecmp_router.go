@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/poll"
-	"quorate/internal/routerlab"
-	"quorate/internal/sibling"
+	"quorate/internal/base/sibling"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/routerlab"
 	"quorate/node/announce"
 	"quorate/sim/netns"
 )

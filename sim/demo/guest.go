@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 	"quorate/sim/uml"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 )
 
 // A pace is how many hundredths of each second a guest runs and waits. All but ownCPU are from real guests.

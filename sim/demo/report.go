@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 // report is what came of it.

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"quorate/internal/lab"
-	"quorate/internal/poll"
+	"quorate/internal/harness/lab"
+	"quorate/internal/harness/poll"
 	"quorate/sim/netns"
 )
 

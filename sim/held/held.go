@@ -3,7 +3,7 @@ package held
 import (
 	"net"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 )
 
 // Conn is a connection with one request after another: HTTP/1.1, kept alive.

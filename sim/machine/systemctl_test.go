@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // As under systemd, the signal reaches the workers too. Otherwise they would stop cleanly, and a crash

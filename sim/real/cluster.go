@@ -15,9 +15,9 @@ import (
 
 	"quorate/api"
 	"quorate/config"
-	"quorate/internal/lab"
-	"quorate/internal/problem"
-	"quorate/internal/sibling"
+	"quorate/internal/base/sibling"
+	"quorate/internal/harness/lab"
+	"quorate/internal/rules/problem"
 	"quorate/sim"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"

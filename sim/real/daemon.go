@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/poll"
-	"quorate/internal/sibling"
+	"quorate/internal/base/sibling"
+	"quorate/internal/harness/poll"
 	"quorate/sim"
 	"quorate/sim/scenario"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/sim/scenario"
 )
 

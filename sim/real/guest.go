@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/sim"
 	"quorate/sim/uml"
 )

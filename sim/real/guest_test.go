@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/sim"
 	"quorate/sim/uml"
 	"quorate/sim/wire"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 	"quorate/sim/scenario"
 )
 

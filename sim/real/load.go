@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 	"quorate/sim"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"

@@ -20,7 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/sim"

@@ -5,7 +5,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 // A push with an unknown outcome must not count as refused, whatever its message says.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 	"quorate/sim"
 	"quorate/sim/netns"
 	"quorate/sim/scenario"

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/lab"
+	"quorate/internal/harness/lab"
 	"quorate/sim/scenario"
 )
 

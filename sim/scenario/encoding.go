@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
 )
 
 // decode returns a file's text as UTF-8, and a function that converts text back to the file's form.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestRandomBGP is a short form of clusterctl sim swarm --bgp, which scripts/soak runs.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // TestRandomStalls searches for a member that stays behind after stalls of the store's leader.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 	"quorate/sim"
 	"quorate/sim/scenario"

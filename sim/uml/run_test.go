@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/sim/uml"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // fields asks tshark for one value per field and packet, in the order of the packets.

@@ -18,7 +18,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/problem"
+	"quorate/internal/rules/problem"
 )
 
 // Authenticator identifies the callers of the API.

@@ -18,8 +18,8 @@ import (
 	"quorate/agent/storage"
 	"quorate/agent/webhook"
 	"quorate/config"
-	"quorate/internal/certexpiry"
-	"quorate/internal/userfile"
+	"quorate/internal/base/userfile"
+	"quorate/internal/rules/certexpiry"
 )
 
 // New returns a Watcher. recipients returns the configuration of mail and webhooks, or nil.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"quorate/agent/internal/local"
-	"quorate/internal/certexpiry"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/rules/certexpiry"
 	"quorate/node"
 )
 

@@ -19,7 +19,7 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/agent/storage"
 	"quorate/config"
-	"quorate/internal/testenv/certtest"
+	"quorate/internal/harness/testenv/certtest"
 	"quorate/node/host/hosttest"
 )
 

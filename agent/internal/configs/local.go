@@ -11,7 +11,7 @@ import (
 	"quorate/cluster"
 	"quorate/config"
 	"quorate/config/diff"
-	"quorate/internal/hostconf"
+	"quorate/internal/program/hostconf"
 	"quorate/node/host/generations"
 )
 

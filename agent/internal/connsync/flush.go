@@ -8,7 +8,7 @@ import (
 
 	"quorate/agent/fleet"
 	"quorate/api"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // HandleFlush implements api.Client.Flush.

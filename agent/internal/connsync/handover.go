@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node/directors"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/conntab"
-	"quorate/internal/pulse"
+	"quorate/internal/base/conntab"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 )
 

@@ -13,8 +13,8 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/rollout"
-	"quorate/internal/procs"
-	"quorate/internal/pulse"
+	"quorate/internal/base/procs"
+	"quorate/internal/base/pulse"
 	"quorate/node/host/generations"
 	"quorate/node/host/supervisor"
 )

@@ -19,8 +19,8 @@ import (
 	"quorate/agent/internal/membership"
 	"quorate/api"
 	"quorate/cluster/raftstore"
-	"quorate/internal/nowait"
-	"quorate/internal/pulse"
+	"quorate/internal/base/nowait"
+	"quorate/internal/base/pulse"
 )
 
 // Serve starts serving in goroutines of wg, until stop is called. control is the control socket.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 )
 

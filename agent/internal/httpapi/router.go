@@ -19,7 +19,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
-	"quorate/internal/procs"
+	"quorate/internal/base/procs"
 )
 
 // Route is one request of the API.

@@ -17,7 +17,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/statedir"
 )
 

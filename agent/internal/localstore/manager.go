@@ -13,7 +13,7 @@ import (
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // Timeout is how long a request waits for the store.

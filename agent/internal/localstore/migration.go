@@ -14,7 +14,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/etcdstore"
 	"quorate/cluster/raftstore"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // MigrateTimeout allows for reading and writing the whole store on every director.

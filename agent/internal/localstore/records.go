@@ -13,7 +13,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/released"
+	"quorate/internal/rules/released"
 	"quorate/node"
 )
 

@@ -15,7 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // Bounds of the pause between attempts to open the store.

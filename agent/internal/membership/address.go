@@ -19,7 +19,7 @@ import (
 	"quorate/agent/internal/httpreq"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 )
 

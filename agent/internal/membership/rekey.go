@@ -15,7 +15,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 )
 

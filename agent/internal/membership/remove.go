@@ -21,7 +21,7 @@ import (
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 )
 

@@ -17,8 +17,8 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
-	"quorate/internal/procs"
-	"quorate/internal/pulse"
+	"quorate/internal/base/procs"
+	"quorate/internal/base/pulse"
 )
 
 // Service manages the membership of the cluster.

@@ -16,7 +16,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 	"quorate/node/host/generations"
 	"quorate/node/host/statedir"

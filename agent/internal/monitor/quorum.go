@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"quorate/api/health"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // WatchQuorum writes to the journal when this director loses cluster quorum and regains it, until ctx ends. The

@@ -12,8 +12,8 @@ import (
 
 	"quorate/api"
 	"quorate/config"
-	"quorate/internal/dropin"
-	"quorate/internal/hostconf"
+	"quorate/internal/program/dropin"
+	"quorate/internal/program/hostconf"
 	"quorate/node"
 	"quorate/node/host/statedir"
 )

@@ -17,7 +17,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 	"quorate/node/directors"
 )

@@ -8,8 +8,8 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
-	"quorate/internal/forecast"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/rules/forecast"
 	"quorate/node"
 	"quorate/node/host/generations"
 )

@@ -21,7 +21,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/etcdstore"
 	"quorate/cluster/raftstore"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // Service serves the requests that concern the whole store.

@@ -14,7 +14,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/agent/storage"
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 )
 

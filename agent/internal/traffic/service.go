@@ -18,7 +18,7 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/workers"
 	"quorate/api"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node/host/supervisor"
 )
 

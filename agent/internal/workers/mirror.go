@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node/host/supervisor"
 )
 

@@ -16,7 +16,7 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/cluster/rollout"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )

@@ -19,7 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 // Versions that are tested.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"quorate/config"
-	"quorate/internal/buildinfo"
-	"quorate/internal/textfile"
+	"quorate/internal/base/buildinfo"
+	"quorate/internal/base/textfile"
 	"quorate/node"
 	"quorate/node/host/judge"
 )

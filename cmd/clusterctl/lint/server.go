@@ -15,7 +15,7 @@ import (
 	"unicode/utf8"
 
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // Serve speaks the Language Server Protocol until the editor ends it. Files are read as each of

@@ -11,7 +11,7 @@ import (
 	"weak"
 
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node/host/conffile"
 )
 

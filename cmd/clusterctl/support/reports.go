@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"quorate/api"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node/doctor"
 )
 

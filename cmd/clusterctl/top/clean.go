@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"strings"
 
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // clean takes out of all texts below v what a terminal would obey. A director may be hostile.

@@ -14,7 +14,7 @@ import (
 	"quorate/api/health"
 	"quorate/api/live"
 	"quorate/api/overview"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // row is a line of the screen, and what keys do there.

@@ -10,7 +10,7 @@ import (
 	"quorate/config/internal/schema"
 	"quorate/config/internal/source"
 	"quorate/config/internal/syntax"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
 )
 
 // Layout formats a file: four spaces per level, one space between words, opening braces at the end of

@@ -14,9 +14,9 @@ import (
 
 	"quorate/config"
 	"quorate/config/internal/lex"
-	"quorate/internal/testenv"
-	"quorate/internal/textdiff"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textdiff"
+	"quorate/internal/base/textfile"
+	"quorate/internal/harness/testenv"
 )
 
 // corpusEnv names a directory of *.conf files to compare instead of testdata.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"quorate/config/internal/lex"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
 )
 
 // numberLayout is one way in which a listing numbers its lines. The pattern means the same to Go and

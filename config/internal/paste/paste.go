@@ -8,7 +8,7 @@ import (
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
 	"quorate/config/internal/source"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
 )
 
 // Explain replaces all diagnostics with one error per file if invisible characters or full-width

@@ -11,7 +11,7 @@ import (
 	"unsafe"
 
 	"quorate/config/internal/lex"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
 )
 
 // MaxBytes limits the size of a configuration, with all of its includes. That is room for about

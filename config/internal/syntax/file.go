@@ -14,7 +14,7 @@ import (
 	"quorate/config/internal/lex"
 	"quorate/config/internal/paste"
 	"quorate/config/internal/source"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
 )
 
 func (r *reader) readMain(name string) {

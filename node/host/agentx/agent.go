@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 const (

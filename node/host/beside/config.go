@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"quorate/config"
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/host/conffile"

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // Instant is the driver's clock: time since boot, counting suspension, so that a machine

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // Every is pulse.Every with an Alarm, which does not wake the runtime's monitor thread.

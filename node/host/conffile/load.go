@@ -20,8 +20,8 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/dropin"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
+	"quorate/internal/program/dropin"
 	"quorate/node/host/supervisor"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/supervisor"
 )

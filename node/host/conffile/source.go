@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"quorate/config"
-	"quorate/internal/textfile"
-	"quorate/internal/userfile"
+	"quorate/internal/base/textfile"
+	"quorate/internal/base/userfile"
 )
 
 // Source is a config.Source on this host's file system.

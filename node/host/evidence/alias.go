@@ -1,6 +1,6 @@
 package evidence
 
-import "quorate/internal/control"
+import "quorate/internal/program/control"
 
 // Piece is one file of a debug bundle.
 type Piece = control.Piece

@@ -21,9 +21,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/conntab"
-	"quorate/internal/dropin"
-	"quorate/internal/sibling"
+	"quorate/internal/base/conntab"
+	"quorate/internal/base/sibling"
+	"quorate/internal/program/dropin"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/node/doctor"

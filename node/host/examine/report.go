@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 	"quorate/node/doctor"
 	"quorate/node/host/generations"
 	"quorate/node/host/judge"

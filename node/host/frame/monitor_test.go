@@ -13,7 +13,7 @@ import (
 
 	"github.com/mdlayher/packet"
 
-	"quorate/internal/testenv/oldkernel"
+	"quorate/internal/harness/testenv/oldkernel"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/neigh"

@@ -17,8 +17,8 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/durable"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/base/durable"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/statedir"
 )
 

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/cluster"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 )
 
 func generation(n int64) cluster.Generation {

@@ -20,8 +20,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 )
 
 // AppendLine adds a line to a file.

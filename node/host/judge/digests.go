@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/internal/spawn"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/hosttest"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/conffile"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/netns"

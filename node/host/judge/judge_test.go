@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/conffile"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/statedir"

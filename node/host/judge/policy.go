@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/agentx"
 	"quorate/node/host/internal/spawn"
 )

@@ -14,7 +14,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/internal/spawn"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"quorate/config"
-	"quorate/internal/dropin"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/dropin"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/generations"
 	"quorate/node/host/statedir"
 	"quorate/node/host/stopscan"

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/node/host/frame"
 	"quorate/node/host/internal/neigh"
 )

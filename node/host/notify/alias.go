@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/internal/spawn"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/procs"
+	"quorate/internal/base/procs"
 )
 
 // The vrrp worker may run at real-time priority, where a check that computes would starve the service that it checks.

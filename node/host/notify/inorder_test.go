@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 )

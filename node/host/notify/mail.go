@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/node"
 )
 

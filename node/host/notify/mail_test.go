@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/poll"
+	"quorate/internal/harness/poll"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/internal/spawn"
 )
 

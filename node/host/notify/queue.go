@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorate/checker"
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/node"
 	"quorate/node/host/internal/spawn"
 	"quorate/node/host/supervisor"

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/spawn"

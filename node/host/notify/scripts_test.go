@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/poll"
-	"quorate/internal/scriptpolicy"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/spawn"

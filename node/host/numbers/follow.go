@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/nowait"
-	"quorate/internal/scriptpolicy"
-	"quorate/internal/textfile"
+	"quorate/internal/base/nowait"
+	"quorate/internal/base/textfile"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node"
 )
 

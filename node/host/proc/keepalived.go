@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 )
 
 // Keepalived is a running keepalived, or a clusterd that was started under that name.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node/host/hosttest"
 )
 

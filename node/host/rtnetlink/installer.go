@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/node"
 	"quorate/node/host/internal/neigh"
 	"quorate/node/host/internal/nft"

@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
-	"quorate/internal/pulse"
+	"quorate/internal/base/nowait"
+	"quorate/internal/base/pulse"
 	"quorate/node"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // PathsChanged says that some route or rule of the host disappeared, whoever's it was.

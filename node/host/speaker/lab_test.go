@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/poll"
-	"quorate/internal/routerlab"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/routerlab"
+	"quorate/internal/harness/testenv"
 	"quorate/node/announce"
 	"quorate/node/host/supervisor"
 	"quorate/sim/netns"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/routerlab"
+	"quorate/internal/harness/routerlab"
 	"quorate/node/announce"
 	"quorate/node/host/supervisor"
 )

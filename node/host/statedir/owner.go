@@ -15,7 +15,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 )
 
 // User is the system user that the cluster worker runs as, where there is one.

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/scriptpolicy"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/scriptpolicy"
 )
 
 // In a container that may not change users, the worker stays root and the reason is given.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"quorate/internal/scriptpolicy"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
+	"quorate/internal/program/scriptpolicy"
 )
 
 // Default is where clusterd keeps its state unless it is told otherwise.

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/scriptpolicy"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/scriptpolicy"
 )
 
 func must(t *testing.T, errs ...error) {

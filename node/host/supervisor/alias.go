@@ -1,6 +1,6 @@
 package supervisor
 
-import "quorate/internal/control"
+import "quorate/internal/program/control"
 
 // Queries and replies that messages carry. They are shared with the client library.
 type (

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 )
 
 // MaxMessage is the largest packet Send accepts, in bytes of JSON.

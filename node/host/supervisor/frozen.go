@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/dropin"
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
+	"quorate/internal/program/dropin"
 	"quorate/node/host/clock"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"quorate/cluster/holder"
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 	"quorate/node/announce"
 )

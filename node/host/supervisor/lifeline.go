@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 )
 
 // lifelineEnd is the watchdog's end of a Lifeline. Once the worker is ready it is kept out of Go's

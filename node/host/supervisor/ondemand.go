@@ -3,7 +3,7 @@ package supervisor
 import (
 	"os"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 )
 
 // envUnobserved tells a worker that its peer starts on demand and has not started yet.

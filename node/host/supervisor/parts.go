@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 	"quorate/node/announce"
 )

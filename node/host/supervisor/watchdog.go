@@ -18,7 +18,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/asynclog"
 )

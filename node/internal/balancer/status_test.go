@@ -10,7 +10,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node/internal/event"
 )
 

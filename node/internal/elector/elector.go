@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
 	"quorate/node/internal/policy"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )

@@ -1,6 +1,6 @@
 package event
 
-import "quorate/internal/fitness"
+import "quorate/internal/rules/fitness"
 
 // Fitness is an action of the balancer, and then an input of the elector: the faults that keep this director from
 // serving its instances. It replaces the previous one. The driver passes it on after the preceding table changes,

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 )
 
 // CatchUp reports that this host may lack connections of other directors, after a start or an interruption

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node/internal/event"
 )
 

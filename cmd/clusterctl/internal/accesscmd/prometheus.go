@@ -13,7 +13,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/deploy/grafana"
 	"quorate/deploy/prometheus"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 func Prometheus(c *cli.Session) *cobra.Command {

@@ -14,7 +14,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node/host/notify"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // SomeArgs requires at least one argument, which what describes.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"quorate/api"
-	"quorate/internal/console"
-	"quorate/internal/dropin"
+	"quorate/internal/program/console"
+	"quorate/internal/program/dropin"
 	"quorate/node/host/proc"
 	"quorate/node/host/statedir"
 )

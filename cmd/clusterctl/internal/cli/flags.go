@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // LocalNote follows the output of a change that was made with --local.

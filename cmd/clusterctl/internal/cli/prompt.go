@@ -12,9 +12,9 @@ import (
 	"golang.org/x/term"
 
 	"quorate/api"
-	"quorate/internal/console"
-	"quorate/internal/textfile"
-	"quorate/internal/userfile"
+	"quorate/internal/base/textfile"
+	"quorate/internal/base/userfile"
+	"quorate/internal/program/console"
 )
 
 // Confirm states what will happen and asks a question on the terminal. A script gets an error instead,

@@ -13,8 +13,8 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/api/health"
-	"quorate/internal/console"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/console"
 )
 
 // Session holds the streams and global flags of one command line.

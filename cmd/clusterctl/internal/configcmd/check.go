@@ -13,7 +13,7 @@ import (
 	"quorate/cmd/clusterctl/internal/takeover"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // collectLess makes the garbage collector run less often, until restore is called. That costs little

@@ -17,8 +17,8 @@ import (
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
 	"quorate/config/diff"
-	"quorate/internal/console"
-	"quorate/internal/textdiff"
+	"quorate/internal/base/textdiff"
+	"quorate/internal/program/console"
 )
 
 func Diff(c *cli.Session) *cobra.Command {

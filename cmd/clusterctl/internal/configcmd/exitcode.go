@@ -12,7 +12,7 @@ import (
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
 	"quorate/config/diff"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // otherDirectors stands for the directors that a file does not name.

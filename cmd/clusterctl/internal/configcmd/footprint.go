@@ -7,7 +7,7 @@ import (
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
-	"quorate/internal/memcap"
+	"quorate/internal/base/memcap"
 )
 
 // Bytes of live heap, measured with services that have few settings. The estimate errs on the low side.

@@ -19,7 +19,7 @@ import (
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node/host/stopscan"
 )
 

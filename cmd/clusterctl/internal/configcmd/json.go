@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // printObject prints what c.JSON would, but piece by piece: encoding/json holds several copies of its

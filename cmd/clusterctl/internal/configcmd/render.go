@@ -19,8 +19,8 @@ import (
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
-	"quorate/internal/console"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
+	"quorate/internal/program/console"
 )
 
 func Render(c *cli.Session) *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/console"
 )
 
 // maxListed is the largest table whose connections are compared one by one. Before Linux 6.14, the time to

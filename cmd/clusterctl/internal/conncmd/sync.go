@@ -14,7 +14,7 @@ import (
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/sourcenat"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // Show is the older spelling of "sync status".

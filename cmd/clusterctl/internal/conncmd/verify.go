@@ -13,8 +13,8 @@ import (
 
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/sourcenat"
-	"quorate/internal/console"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/console"
 	"quorate/ipvs"
 )
 

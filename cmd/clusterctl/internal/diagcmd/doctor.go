@@ -24,7 +24,7 @@ import (
 	"quorate/cmd/clusterctl/lint"
 	"quorate/cmd/clusterctl/support"
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node"
 	"quorate/node/doctor"
 	"quorate/node/host/examine"

@@ -12,8 +12,8 @@ import (
 
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/poll"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/poll"
+	"quorate/internal/harness/testenv"
 	"quorate/node/doctor"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // notifyTimeout is longer than a mail server or a webhook may take.

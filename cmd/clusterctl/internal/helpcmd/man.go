@@ -8,10 +8,10 @@ import (
 
 	"quorate/cmd/clusterctl/internal/lab"
 	"quorate/config"
-	"quorate/internal/buildinfo"
-	"quorate/internal/console"
-	"quorate/internal/daemon"
-	"quorate/internal/manpage"
+	"quorate/internal/base/buildinfo"
+	"quorate/internal/base/manpage"
+	"quorate/internal/program/console"
+	"quorate/internal/program/daemon"
 )
 
 // Page is the source of a program's man page.

@@ -8,8 +8,8 @@ import (
 
 	"quorate/agent/rules"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/buildinfo"
-	"quorate/internal/console"
+	"quorate/internal/base/buildinfo"
+	"quorate/internal/program/console"
 )
 
 func Version(c *cli.Session) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // Config is an unparsed configuration: a local file or a stored generation.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/api"
-	"quorate/internal/sibling"
+	"quorate/internal/base/sibling"
 )
 
 // Command returns a command that passes all arguments to clusterlab, including help and completion

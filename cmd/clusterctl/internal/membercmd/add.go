@@ -10,7 +10,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 func memberAddCmd(c *cli.Session) *cobra.Command {

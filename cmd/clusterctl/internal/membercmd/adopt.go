@@ -18,9 +18,9 @@ import (
 	"quorate/cmd/clusterctl/internal/reloadcmd"
 	"quorate/cmd/clusterctl/internal/takeovercmd"
 	"quorate/config"
-	"quorate/internal/console"
-	"quorate/internal/dropin"
-	"quorate/internal/hostconf"
+	"quorate/internal/program/console"
+	"quorate/internal/program/dropin"
+	"quorate/internal/program/hostconf"
 	"quorate/node/host/proc"
 	"quorate/node/host/statedir"
 )

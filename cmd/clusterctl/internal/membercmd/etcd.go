@@ -12,9 +12,9 @@ import (
 	"quorate/agent"
 	"quorate/agent/storage"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
-	"quorate/internal/textfile"
-	"quorate/internal/userfile"
+	"quorate/internal/base/textfile"
+	"quorate/internal/base/userfile"
+	"quorate/internal/program/console"
 )
 
 // etcdFlags describe how the directors reach an etcd.

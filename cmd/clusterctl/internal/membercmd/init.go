@@ -19,9 +19,9 @@ import (
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/lint"
-	"quorate/internal/console"
-	"quorate/internal/control"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/console"
+	"quorate/internal/program/control"
 	"quorate/node/host/statedir"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 func Recover(c *cli.Session) *cobra.Command {

@@ -15,10 +15,10 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
-	"quorate/internal/released"
-	"quorate/internal/textfile"
-	"quorate/internal/userfile"
+	"quorate/internal/base/textfile"
+	"quorate/internal/base/userfile"
+	"quorate/internal/program/console"
+	"quorate/internal/rules/released"
 )
 
 // expiryLayout formats the time until which a token is valid.

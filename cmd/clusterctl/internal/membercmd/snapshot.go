@@ -18,8 +18,8 @@ import (
 	"quorate/cluster"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/config"
-	"quorate/internal/console"
-	"quorate/internal/userfile"
+	"quorate/internal/base/userfile"
+	"quorate/internal/program/console"
 )
 
 // snapshotTimeout is ample for a store of hundreds of megabytes.

@@ -13,7 +13,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 func Token(c *cli.Session) *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // showUnchanged reports that init or join had nothing to do.

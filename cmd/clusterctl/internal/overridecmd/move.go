@@ -16,8 +16,8 @@ import (
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/sourcenat"
-	"quorate/internal/console"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/console"
 	"quorate/node"
 	"quorate/node/directors"
 )

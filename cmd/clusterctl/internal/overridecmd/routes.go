@@ -8,7 +8,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node/announce"
 	"quorate/node/directors"
 )

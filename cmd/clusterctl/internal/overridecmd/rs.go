@@ -15,7 +15,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	nodes "quorate/node"
 )
 

@@ -11,8 +11,8 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
-	"quorate/internal/fitness"
+	"quorate/internal/program/console"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 	"quorate/node/directors"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorate/api/health"
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 	"quorate/node/directors"
 )

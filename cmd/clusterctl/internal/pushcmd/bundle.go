@@ -4,7 +4,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node/host/conffile"
 )
 

@@ -14,8 +14,8 @@ import (
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/config"
-	"quorate/internal/console"
-	"quorate/internal/textfile"
+	"quorate/internal/base/textfile"
+	"quorate/internal/program/console"
 	"quorate/node/host/conffile"
 )
 

@@ -12,7 +12,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 func History(c *cli.Session) *cobra.Command {

@@ -11,8 +11,8 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/config"
-	"quorate/internal/dropin"
-	"quorate/internal/hostconf"
+	"quorate/internal/program/dropin"
+	"quorate/internal/program/hostconf"
 	"quorate/node/host/statedir"
 )
 

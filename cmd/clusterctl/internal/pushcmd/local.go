@@ -14,8 +14,8 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
-	"quorate/internal/console"
-	"quorate/internal/textdiff"
+	"quorate/internal/base/textdiff"
+	"quorate/internal/program/console"
 )
 
 // addLocalFlag adds --local, and rejects the flags of a cluster-wide rollout in combination with it.

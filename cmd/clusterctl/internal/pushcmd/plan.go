@@ -22,8 +22,8 @@ import (
 	"quorate/cmd/clusterctl/internal/takeover"
 	"quorate/config"
 	"quorate/config/diff"
-	"quorate/internal/console"
-	"quorate/internal/textdiff"
+	"quorate/internal/base/textdiff"
+	"quorate/internal/program/console"
 )
 
 // simulationTimeout limits the failure simulation. An ordinary file takes a second.

@@ -21,7 +21,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node"
 )
 

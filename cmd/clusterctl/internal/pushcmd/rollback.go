@@ -11,7 +11,7 @@ import (
 
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // recentRollback is the time within which a second rollback may be an accidental repeat of the first.

@@ -13,7 +13,7 @@ import (
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 func vridMoveCmd(c *cli.Session) *cobra.Command {

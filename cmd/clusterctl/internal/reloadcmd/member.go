@@ -21,8 +21,8 @@ import (
 	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
 	"quorate/config/diff"
-	"quorate/internal/hostconf"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/hostconf"
 	"quorate/node/host/generations"
 	"quorate/node/host/statedir"
 )

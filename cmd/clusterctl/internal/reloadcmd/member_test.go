@@ -6,7 +6,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/hostconf"
+	"quorate/internal/program/hostconf"
 )
 
 // An edit can follow one that another director has just completed, before clusterd has noted that.

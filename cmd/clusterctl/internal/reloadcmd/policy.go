@@ -11,9 +11,9 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
-	"quorate/internal/console"
-	"quorate/internal/hostconf"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/console"
+	"quorate/internal/program/hostconf"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/judge"
 	"quorate/node/host/statedir"
 )

@@ -14,9 +14,9 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
-	"quorate/internal/hostconf"
-	"quorate/internal/problem"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/hostconf"
+	"quorate/internal/rules/problem"
 	"quorate/node/host/stopscan"
 )
 

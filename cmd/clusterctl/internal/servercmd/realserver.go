@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node/host/realserver"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"quorate/api"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // List holds the virtual servers whose connections cannot survive a move.

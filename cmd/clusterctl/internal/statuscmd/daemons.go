@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
-	"quorate/internal/dropin"
+	"quorate/internal/program/console"
+	"quorate/internal/program/dropin"
 )
 
 // Daemons returns the command that lists the daemons that run as keepalived.

@@ -15,7 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/top"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/web"
 )
 

@@ -10,7 +10,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/api/why"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node/announce"
 )
 

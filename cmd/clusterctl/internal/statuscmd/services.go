@@ -14,7 +14,7 @@ import (
 
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/ipvs"
 	nodes "quorate/node"
 )

@@ -14,8 +14,8 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/console"
 )
 
 // checkTimeout is well below the ten seconds after which monitoring systems give up. A running director

@@ -13,8 +13,8 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/takeover"
-	"quorate/internal/console"
-	"quorate/internal/problem"
+	"quorate/internal/program/console"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 

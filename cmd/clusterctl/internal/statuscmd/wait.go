@@ -14,7 +14,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 func Wait(c *cli.Session) *cobra.Command {

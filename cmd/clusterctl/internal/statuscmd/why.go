@@ -15,7 +15,7 @@ import (
 	"quorate/api/live"
 	"quorate/api/why"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 	"quorate/node"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 var pasted = regexp.MustCompile(`\b(clusterctl|systemctl|journalctl)( [-\w]+)+`)

@@ -11,7 +11,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/config"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // Timing is the takeover timing of one instance.

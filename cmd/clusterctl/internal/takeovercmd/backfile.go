@@ -16,8 +16,8 @@ import (
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
 	"quorate/config/diff"
-	"quorate/internal/durable"
-	"quorate/internal/hostconf"
+	"quorate/internal/base/durable"
+	"quorate/internal/program/hostconf"
 )
 
 // backupSuffix ends the name under which a replaced keepalived.conf stays.

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"quorate/internal/hostconf"
-	"quorate/internal/pulse"
-	"quorate/internal/userfile"
+	"quorate/internal/base/pulse"
+	"quorate/internal/base/userfile"
+	"quorate/internal/program/hostconf"
 	"quorate/node/host/proc"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"quorate/api"
 	"quorate/config"
-	"quorate/internal/control"
-	"quorate/internal/dropin"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/control"
+	"quorate/internal/program/dropin"
 	"quorate/node/host/proc"
 	"quorate/node/host/supervisor"
 )

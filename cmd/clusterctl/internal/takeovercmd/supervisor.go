@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"quorate/api"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/node/host/proc"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
-	"quorate/internal/console"
+	"quorate/internal/program/console"
 )
 
 // Var returns the command.

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/loop"
 )

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/node"
 	"quorate/node/host/frame"
 	"quorate/vrrp"

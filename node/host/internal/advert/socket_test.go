@@ -15,7 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/testenv/oldkernel"
+	"quorate/internal/harness/testenv/oldkernel"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/vrrp"

@@ -3,7 +3,7 @@ package checkpoint
 import (
 	"path/filepath"
 
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/supervisor"
 )
 

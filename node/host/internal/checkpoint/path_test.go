@@ -9,7 +9,7 @@ import (
 	"reflect"
 	"testing"
 
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/supervisor"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/supervisor"

@@ -7,7 +7,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/announce"

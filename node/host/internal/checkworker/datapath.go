@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/fitness"
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node"
 	"quorate/node/doctor"
 	"quorate/node/host/clock"

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"reflect"
 
-	"quorate/internal/fitness"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )

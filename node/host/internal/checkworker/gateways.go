@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"quorate/internal/fitness"
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/gateway"

@@ -2,7 +2,7 @@ package checkworker
 
 import (
 	"quorate/config"
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/node/host/beside"

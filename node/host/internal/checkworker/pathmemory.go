@@ -3,7 +3,7 @@ package checkworker
 import (
 	"slices"
 
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/checkpoint"
 )

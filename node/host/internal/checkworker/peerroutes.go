@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node"
 	"quorate/node/host/clock"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/pathcheck"
 )
 
 // The first question may be lost. By the second one, this host has a baseline of its own.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/node"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/fitness"
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node/doctor"
 	"quorate/node/host/clock"
 	"quorate/node/host/examine"

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/node/host/internal/ctlsock"
 )
 

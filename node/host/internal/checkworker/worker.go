@@ -11,7 +11,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node"
 	"quorate/node/host/beside"
 	"quorate/node/host/bfd"

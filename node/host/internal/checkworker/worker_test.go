@@ -13,8 +13,8 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/ipvs/ipvstest"
 	"quorate/node"
 	"quorate/node/host/clock"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/node"

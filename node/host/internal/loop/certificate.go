@@ -6,7 +6,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/certexpiry"
+	"quorate/internal/rules/certexpiry"
 	"quorate/node"
 	"quorate/node/host/clock"
 )

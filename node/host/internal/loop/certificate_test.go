@@ -13,7 +13,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/testenv/certtest"
+	"quorate/internal/harness/testenv/certtest"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 )

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"quorate/config"
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/node"
 )
 

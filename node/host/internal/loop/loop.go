@@ -10,9 +10,9 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/dropin"
-	"quorate/internal/procs"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/base/procs"
+	"quorate/internal/program/dropin"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/host/clock"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/internal/spawn"
 	"quorate/node/host/notify"

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/spawn"

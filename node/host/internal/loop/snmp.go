@@ -7,7 +7,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/agentx"
 	"quorate/node/host/judge"

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 
 	"quorate/config"
-	"quorate/internal/pulse"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/hosttest"
 )
 

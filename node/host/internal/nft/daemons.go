@@ -10,7 +10,7 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 )
 
 // OwnName returns this daemon's variant of a name, so that several daemons can share a network namespace.

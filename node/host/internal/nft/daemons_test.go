@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/dropin"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/program/dropin"
 	"quorate/node/host/hosttest"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 )
 
 // Fence controls the nftables tables that silence this host for its VIPs when the daemon is dead

@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/nftables"
 
-	"quorate/internal/testenv"
-	"quorate/internal/testenv/oldkernel"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/harness/testenv/oldkernel"
 	"quorate/node/host/hosttest"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/testenv"
-	"quorate/internal/testenv/oldkernel"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/harness/testenv/oldkernel"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/neigh"
 )

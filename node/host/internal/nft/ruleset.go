@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 )
 
 // ruleset tells whether any program has changed nftables. It keeps its socket open, because a new one costs

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"sync"
 
-	"quorate/internal/control"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/control"
 	"quorate/node/host/supervisor"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/internal/control"
-	"quorate/internal/pulse"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/base/pulse"
+	"quorate/internal/program/control"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/judge"
 	"quorate/node/host/netns"
 	"quorate/node/host/supervisor"

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"quorate/internal/control"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/control"
+	"quorate/internal/program/scriptpolicy"
 )
 
 // No query about the host, however malformed, may panic.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/judge"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 	"quorate/node"
 	"quorate/node/host/notify"
 )

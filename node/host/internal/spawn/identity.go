@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"quorate/config"
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 )
 
 // Identity is the default user and environment of scripts.

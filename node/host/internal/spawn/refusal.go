@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"quorate/checker"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 )
 
 // refused adds a cause to an error, for checker.RefusalOf.

@@ -8,7 +8,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 )

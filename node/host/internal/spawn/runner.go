@@ -17,7 +17,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 )
 
 // RunnerEnv names the socket of the script runner; see Serve. Without a runner, scripts would inherit

@@ -14,7 +14,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/supervisor"
 )
 

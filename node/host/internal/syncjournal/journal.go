@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
 	"quorate/ipvs/kernel"
 )
 

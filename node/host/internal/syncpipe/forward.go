@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"quorate/cluster/flows"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 	"quorate/node/host/clock"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"quorate/cluster/flows"
-	"quorate/internal/nowait"
-	"quorate/internal/pulse"
+	"quorate/internal/base/nowait"
+	"quorate/internal/base/pulse"
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 	"quorate/node"

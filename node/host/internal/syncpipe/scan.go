@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"quorate/cluster/flows"
-	"quorate/internal/pulse"
+	"quorate/internal/base/pulse"
 )
 
 // scanAhead is how many bytes a scan may have waiting for the cluster worker. The rest of the backlog is

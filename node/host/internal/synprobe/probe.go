@@ -12,7 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"quorate/internal/pathcheck"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/frame"
 )
 

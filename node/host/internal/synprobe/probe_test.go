@@ -9,8 +9,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"quorate/internal/pathcheck"
-	"quorate/internal/testenv"
+	"quorate/internal/harness/testenv"
+	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/hosttest"
 )
 

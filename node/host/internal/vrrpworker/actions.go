@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/node"
 	"quorate/node/host/internal/verdicts"
 	"quorate/node/host/keepalived"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/supervisor"

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"quorate/config"
-	"quorate/internal/dropin"
+	"quorate/internal/program/dropin"
 	"quorate/node"
 	"quorate/node/host/beside"
 	"quorate/node/host/statedir"

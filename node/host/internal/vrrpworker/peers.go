@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorate/cluster/holder"
-	"quorate/internal/control"
+	"quorate/internal/program/control"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/frame"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/internal/compat/stored"
+	"quorate/internal/harness/compat/stored"
 	"quorate/node"
 	"quorate/node/host/generations"
 	"quorate/node/host/judge"

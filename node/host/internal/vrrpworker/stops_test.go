@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"quorate/config"
-	"quorate/internal/dropin"
-	"quorate/internal/problem"
+	"quorate/internal/program/dropin"
+	"quorate/internal/rules/problem"
 	"quorate/node/host/generations"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/judge"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/dropin"
-	"quorate/internal/nowait"
+	"quorate/internal/base/nowait"
+	"quorate/internal/program/dropin"
 	"quorate/node"
 	"quorate/node/host/bfd"
 	"quorate/node/host/clock"

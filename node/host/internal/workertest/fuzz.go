@@ -12,7 +12,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/scriptpolicy"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/generations"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/supervisor"

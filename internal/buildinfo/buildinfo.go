@@ -1,4 +1,0 @@
-package buildinfo
-
-// Version is set at link time (-X quorate/internal/buildinfo.Version=…).
-var Version = "devel"

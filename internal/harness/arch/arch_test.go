@@ -1,0 +1,474 @@
+package arch
+
+import (
+	"bytes"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+const module = "quorate"
+
+// layer lists, for every package, the packages of this module it may import. A package below X/internal that has no
+// row of its own is part of X: it has the rules of X, and the parts of X may import each other. Any other package
+// without a row fails the test.
+var layer = map[string][]string{
+	"vrrp":                       {},
+	"vrrp/capture":               {"vrrp"},
+	"config":                     {"internal/base/textfile"},
+	"config/diff":                {"config"},
+	"checker":                    {},
+	"bfd":                        {},
+	"checker/probe":              {"checker", "checker/probe/internal/lenienttls", "config", "internal/base/textfile"},
+	"ipvs":                       {},
+	"ipvs/connsync":              {},
+	"ipvs/ipvstest":              {"ipvs"},
+	"ipvs/kernel":                {"internal/base/nowait", "ipvs", "ipvs/connsync"},
+	"cluster":                    {},
+	"cluster/rollout":            {"cluster"},
+	"cluster/flows":              {"cluster", "ipvs/connsync"},
+	"cluster/holder":             {"cluster"},
+	"cluster/replica":            {"cluster"},
+	"cluster/raftstore":          {"node/host/clock", "cluster", "cluster/replica", "cluster/view", "internal/base/durable"},
+	"cluster/etcdstore":          {"cluster", "cluster/view", "internal/base/durable", "internal/base/pulse"},
+	"cluster/etcdstore/etcdtest": {"internal/harness/testenv"},
+	"cluster/view":               {"cluster"},
+	"cluster/clustertest":        {"internal/harness/testenv", "cluster", "cluster/view"},
+	"cluster/stream":             {"cluster", "internal/base/pulse"},
+	"bench":                      {"sim", "sim/swarm"},
+	"node/netstate":              {"config"},
+	"node/announce":              {"config"},
+	"node": {"internal/rules/fitness", "node/announce", "node/netstate", "cluster", "cluster/holder", "config", "vrrp", "checker", "ipvs",
+		"ipvs/connsync", "config/diff"},
+	"node/directors":       {"internal/rules/fitness", "internal/rules/forecast", "internal/rules/problem", "internal/rules/released", "node/announce", "config", "node", "vrrp"},
+	"node/doctor":          {"internal/base/conntab", "node/announce", "node/doctor/firewall", "node", "bfd", "config", "config/diff", "vrrp"},
+	"node/doctor/firewall": {},
+	"node/host/evidence": {"internal/program/control", "config", "ipvs", "ipvs/kernel", "node/host/examine",
+		"node/host/generations", "node/host/statedir"},
+	"node/host/examine": {"internal/base/conntab", "internal/program/dropin", "node/host/stopscan", "internal/base/sibling", "node/host/internal/neigh", "config", "ipvs", "ipvs/kernel", "node", "node/doctor",
+		"node/doctor/firewall", "node/host/frame", "node/host/generations", "node/host/judge",
+		"node/host/proc", "node/host/rtnetlink", "node/host/statedir", "vrrp"},
+	"node/host": {"internal/rules/fitness", "internal/rules/pathcheck", "internal/rules/certexpiry", "internal/program/dropin", "node/announce", "internal/program/scriptpolicy", "internal/program/control", "internal/base/nowait", "internal/base/procs", "checker", "checker/probe", "cluster", "cluster/flows", "cluster/holder",
+		"config", "internal/base/pulse", "ipvs", "ipvs/connsync", "ipvs/kernel", "node", "node/doctor",
+		"node/host/agentx", "node/host/beside", "node/host/bfd", "node/host/clock",
+		"node/host/conffile", "node/host/evidence", "node/host/examine", "node/host/frame",
+		"node/host/generations", "node/host/judge", "node/host/keepalived", "node/host/lookout",
+		"node/host/netns", "node/host/notify", "node/host/numbers", "node/host/proc",
+		"node/host/rtnetlink", "node/host/statedir", "node/host/stopscan", "node/host/supervisor", "node/netstate", "vrrp"},
+	"node/host/clock":               {"internal/base/pulse"},
+	"node/host/conffile":            {"internal/program/dropin", "internal/base/userfile", "internal/base/textfile", "checker/probe", "config", "node/host/supervisor"},
+	"node/host/frame":               {"node/host/internal/neigh", "internal/base/nowait", "node/host/clock", "node/host/rtnetlink", "node", "config", "vrrp"},
+	"node/host/generations":         {"internal/base/durable", "internal/program/scriptpolicy", "cluster", "config", "node", "node/host/statedir"},
+	"internal/program/scriptpolicy": {"checker", "internal/base/userfile", "config", "internal/base/nowait", "internal/base/textfile", "node"},
+	"node/host/internal/workertest": {"cluster", "config", "internal/program/scriptpolicy", "ipvs", "ipvs/ipvstest", "node",
+		"node/host/generations", "node/host/hosttest", "node/host/supervisor"},
+	"node/host/hosttest": {"internal/harness/poll", "internal/harness/testenv"},
+	"node/host/stopscan": {"config"},
+	"node/host/judge": {"internal/program/dropin", "node/host/statedir", "node/host/generations", "node/host/stopscan", "internal/program/scriptpolicy", "node/host/internal/nft", "node/host/internal/spawn", "checker/probe", "config", "node", "node/host/agentx", "node/host/conffile",
+		"node/host/netns", "node/host/rtnetlink", "node/host/supervisor"},
+	"node/host/agentx": {"internal/base/pulse"},
+	"node/host/beside": {"config", "node/host/conffile", "node", "node/host/clock", "node/host/frame", "node/host/proc",
+		"internal/program/dropin", "ipvs", "node/host/rtnetlink", "vrrp"},
+	"node/host/bfd": {"node/host/supervisor", "bfd", "config", "node", "node/host/clock", "node/host/numbers", "vrrp"},
+	"node/host/keepalived": {"node/host/agentx", "node/host/clock", "ipvs", "node/host/rtnetlink", "node",
+		"config", "vrrp"},
+	"node/host/lookout":    {"node/host/internal/neigh", "internal/base/nowait", "node", "node/host/clock", "node/host/frame", "node/host/rtnetlink"},
+	"node/host/netns":      {"config", "ipvs", "ipvs/kernel", "node/host/rtnetlink"},
+	"node/host/notify":     {"checker", "internal/program/scriptpolicy", "node/host/internal/spawn", "internal/base/textfile", "internal/base/nowait", "internal/base/procs", "checker/probe", "config", "node", "node/host/supervisor"},
+	"node/host/numbers":    {"internal/base/nowait", "internal/program/scriptpolicy", "internal/base/textfile", "config", "node", "node/host/supervisor"},
+	"node/host/proc":       {"internal/program/dropin", "internal/base/nowait", "node", "config", "vrrp"},
+	"node/host/realserver": {"node/host/supervisor"},
+	"node/host/rtnetlink":  {"node/host/internal/neigh", "node/host/internal/nft", "internal/base/nowait", "node/host/clock", "node", "node/netstate", "config", "internal/base/pulse"},
+	"node/host/statedir":   {"internal/program/scriptpolicy", "internal/base/textfile", "cluster"},
+	"node/host/supervisor": {"internal/rules/fitness", "internal/program/dropin", "node/announce", "internal/program/control", "internal/base/nowait", "node/host/clock", "node/host/internal/asynclog",
+		"node", "cluster", "cluster/flows", "cluster/holder", "ipvs"},
+	"cmd/clusterbgp":             {"node/host/supervisor", "node/host/speaker", "internal/base/buildinfo"},
+	"internal/harness/routerlab": {"sim/netns"},
+	"node/host/speaker":          {"node/host/supervisor", "node/announce", "node/host/internal/ownaddr"},
+	"sim/wire":                   {},
+	"sim/scenario":               {"internal/base/textfile", "sim/wire", "node", "vrrp"},
+	"sim": {"node/announce", "checker", "cluster", "cluster/flows", "cluster/holder", "cluster/replica",
+		"cluster/rollout", "config", "ipvs", "ipvs/connsync", "ipvs/ipvstest", "node", "node/directors",
+		"node/netstate", "sim/scenario", "sim/wire", "vrrp"},
+	"sim/replay":    {"vrrp/capture"},
+	"sim/report":    {"sim"},
+	"sim/rehearsal": {"sim", "sim/scenario", "config", "node", "vrrp"},
+	"sim/swarm":     {"sim/wire", "cluster/holder"},
+	"sim/real": {"internal/rules/problem", "api", "internal/harness/lab", "internal/harness/poll",
+		"internal/base/sibling", "sim", "sim/netns", "sim/scenario", "sim/uml", "sim/wire", "config", "vrrp", "ipvs",
+		"ipvs/kernel"},
+	"sim/corpus":  {},
+	"sim/planted": {"sim", "sim/swarm"},
+	"sim/held":    {"internal/harness/lab"},
+	"sim/netns":   {},
+	"sim/machine": {"sim/netns"},
+	"sim/uml":     {},
+	"sim/demo": {"internal/harness/lab", "internal/harness/poll",
+		"node/announce", "internal/harness/routerlab", "internal/base/sibling", "sim/held", "sim/machine", "sim/netns", "sim/uml", "examples", "api", "ipvs",
+		"ipvs/kernel"},
+	"api/apitest":  {"vrrp", "node/announce", "api", "cluster", "node", "api/health"},
+	"api/live":     {"internal/rules/problem", "api", "api/overview", "config", "node", "api/why", "api/health", "internal/base/pulse"},
+	"api/overview": {"internal/rules/problem", "node/announce", "api", "node", "api/why", "api/health"},
+	"api/why":      {"cluster/holder", "internal/rules/fitness", "internal/rules/problem", "internal/rules/released", "vrrp", "api/health", "api", "node"},
+	"api/health":   {"internal/rules/fitness", "internal/rules/forecast", "internal/rules/problem", "internal/rules/released", "node/doctor", "node/directors", "node/announce", "api", "cluster", "node"},
+	"web": {"api", "api/live", "api/overview", "config", "node", "internal/base/textdiff", "api/why",
+		"api/health"},
+	"api":                               {"internal/rules/fitness", "internal/rules/problem", "internal/rules/released", "node/announce", "internal/program/control", "cluster", "cluster/flows", "config", "ipvs", "node", "node/directors", "node/doctor"},
+	"api/remote":                        {"internal/base/userfile", "api", "cluster", "internal/base/durable", "internal/program/memberkey", "internal/base/textfile"},
+	"internal/program/memberkey":        {"api", "cluster"},
+	"internal/base/durable":             {},
+	"internal/base/conntab":             {},
+	"internal/rules/certexpiry":         {"node"},
+	"internal/harness/testenv/certtest": {},
+	"agent": {"internal/rules/heal", "node/host/clock", "internal/program/dropin", "internal/program/hostconf", "internal/rules/fitness", "internal/rules/forecast", "internal/rules/certexpiry", "internal/base/conntab", "internal/base/userfile", "internal/rules/released", "internal/rules/problem", "node/announce", "internal/program/control", "config/diff",
+		"internal/base/nowait", "internal/base/procs", "agent/backup", "agent/browser", "agent/enroll", "agent/events", "agent/fleet",
+		"agent/flows", "agent/identity", "agent/inbound", "agent/journal", "agent/leases",
+		"agent/internal/legacy",
+		"agent/messenger", "agent/metrics", "agent/push", "agent/rules", "agent/storage",
+		"agent/webhook", "api", "api/health", "checker/probe", "cluster", "cluster/etcdstore",
+		"cluster/holder", "cluster/raftstore", "cluster/rollout", "cluster/stream", "config",
+		"internal/base/pulse", "ipvs", "node", "node/directors", "node/doctor", "node/host",
+		"node/host/evidence", "node/host/examine", "node/host/generations", "node/host/judge", "node/host/stopscan",
+		"node/host/netns", "node/host/statedir", "node/host/supervisor", "vrrp", "web"},
+	"agent/backup":  {"internal/base/userfile", "agent/identity", "agent/rules", "api", "cluster", "cluster/flows", "cluster/holder", "node"},
+	"agent/browser": {"internal/base/userfile", "agent/identity", "api", "cluster"},
+	"agent/enroll": {"internal/rules/released", "agent/backup", "agent/identity", "agent/rules", "agent/storage", "api", "cluster",
+		"config", "node/host/judge", "node/host/netns", "node/host/statedir", "internal/base/pulse"},
+	"agent/events": {"internal/rules/problem", "api/health", "agent/fleet", "agent/journal", "api", "cluster", "node", "internal/base/pulse"},
+	"agent/flows": {"agent/identity", "api", "cluster", "cluster/etcdstore", "cluster/flows",
+		"cluster/raftstore",
+		"internal/base/pulse", "node/host/clock", "node/host/supervisor"},
+	"agent/alert":        {"internal/rules/released", "internal/rules/problem", "api", "config", "node", "api/why", "api/health"},
+	"agent/internal/mss": {},
+	"agent/webhook":      {"agent/internal/mss", "internal/base/userfile", "agent/alert", "config", "node/host/judge", "node/host/notify"},
+	"agent/messenger": {"agent/alert", "agent/events", "agent/fleet", "agent/identity", "agent/webhook",
+		"api", "cluster", "cluster/stream", "config", "node", "node/host/clock", "node/host/notify",
+		"api/health", "internal/base/pulse"},
+	"agent/fleet": {"internal/rules/fitness", "node",
+		"agent/internal/mss", "internal/base/pulse", "internal/rules/problem", "internal/rules/released", "api/why", "internal/base/nowait", "agent/identity", "api", "cluster", "cluster/stream", "api/health"},
+	"agent/identity": {"internal/rules/problem", "api", "api/remote", "cluster", "cluster/raftstore", "internal/base/durable", "internal/program/memberkey",
+		"internal/base/textfile", "node/host/statedir"},
+	"agent/internal/legacy": {"agent/identity", "cluster", "cluster/raftstore",
+		"node/host/statedir"},
+	"agent/inbound": {"vrrp", "agent/identity", "cluster", "node"},
+	"agent/leases":  {"agent/rules", "cluster", "cluster/holder", "node/host/clock", "internal/base/pulse"},
+	"agent/metrics": {"api/health", "node/directors", "api", "cluster", "ipvs", "node", "vrrp"},
+	"agent/journal": {"agent/identity", "node", "node/host/clock", "internal/base/pulse"},
+	"agent/push": {"internal/rules/problem", "node/announce", "agent/fleet", "agent/identity", "agent/rules", "api", "api/health", "cluster",
+		"cluster/rollout", "config", "node", "node/directors", "node/host/judge", "internal/base/pulse"},
+	"agent/rules": {"agent/identity", "api", "cluster", "cluster/etcdstore", "cluster/flows",
+		"cluster/holder",
+		"node"},
+	"agent/storage": {"agent/rules", "cluster", "cluster/etcdstore", "cluster/raftstore"},
+	"cmd/clusterd":  {"internal/program/daemon"},
+	"cmd/clusterctl/lint": {"internal/base/textfile", "config", "internal/base/buildinfo", "internal/program/console", "node",
+		"node/host/conffile", "node/host/judge"},
+	"cmd/clusterctl/top":     {"api", "api/live", "api/overview", "internal/program/console", "api/why", "api/health"},
+	"cmd/clusterctl/support": {"node/host/evidence", "api", "node/doctor", "internal/program/console"},
+	"cmd/clusterctl": {"internal/rules/fitness", "internal/base/durable", "internal/program/hostconf", "internal/program/scriptpolicy", "node/host/beside", "node/host/proc",
+		"internal/program/dropin", "internal/rules/problem", "internal/base/userfile", "node/announce", "internal/program/control", "node/host/judge", "node/host/supervisor",
+		"internal/rules/released", "internal/base/sibling", "internal/base/textfile", "agent", "agent/backup", "agent/enroll", "agent/identity", "agent/rules",
+		"agent/storage", "api", "api/health", "api/live", "api/why", "checker", "checker/probe",
+		"cluster", "cmd/clusterctl/lint", "cmd/clusterctl/support", "cmd/clusterctl/top", "config",
+		"config/diff", "deploy/grafana", "deploy/prometheus", "internal/base/buildinfo", "internal/program/console",
+		"internal/program/daemon", "internal/base/manpage", "internal/base/memcap", "internal/base/textdiff", "ipvs", "node", "node/directors",
+		"node/doctor", "node/host", "node/host/conffile", "node/host/evidence", "node/host/examine",
+		"node/host/generations", "node/host/notify", "node/host/realserver", "node/host/statedir", "node/host/stopscan", "web", "internal/base/pulse"},
+	"examples":              {},
+	"deploy/grafana":        {},
+	"deploy/prometheus":     {"agent/identity"},
+	"netns-tests/scenarios": {},
+	"netns-tests":           {},
+	"cmd/clusterlab": {"internal/base/userfile", "node/host/conffile", "internal/base/sibling", "api", "config", "examples", "netns-tests/scenarios", "sim", "sim/corpus", "sim/demo",
+		"sim/netns", "sim/real", "sim/rehearsal", "sim/report", "sim/scenario",
+		"sim/swarm", "sim/uml", "vrrp/capture",
+		"internal/base/buildinfo",
+		"internal/program/console", "internal/base/manpage"},
+	"internal/base/buildinfo":  {},
+	"internal/rules/problem":   {},
+	"internal/rules/fitness":   {},
+	"internal/rules/pathcheck": {"internal/rules/fitness", "node", "vrrp"},
+	"internal/rules/heal":      {"internal/rules/fitness", "internal/rules/forecast", "node", "node/directors", "vrrp"},
+	"internal/rules/forecast":  {"internal/rules/fitness", "node", "vrrp"},
+	"internal/rules/released":  {"internal/rules/problem", "node", "vrrp"},
+	"internal/harness/manual":  {"internal/base/manpage"},
+	"internal/program/console": {"api"},
+	"internal/program/daemon": {"internal/program/hostconf", "internal/base/memcap", "internal/program/dropin", "internal/program/control", "internal/program/scriptpolicy", "internal/base/sibling", "internal/base/procs", "node/host/clock", "config", "internal/base/buildinfo", "internal/base/manpage", "internal/base/pulse", "node", "node/host",
+		"node/host/conffile", "node/host/generations", "node/host/judge", "node/host/keepalived",
+		"node/host/netns", "node/host/notify", "node/host/rtnetlink", "node/host/statedir", "node/host/supervisor"},
+	"internal/harness/arch":        {},
+	"internal/harness/compat":      {},
+	"internal/program/dropin":      {},
+	"internal/program/hostconf":    {"cluster", "config", "internal/base/durable", "node/host/conffile", "node/host/statedir"},
+	"internal/program/control":     {"internal/rules/fitness", "ipvs", "node"},
+	"internal/harness/compat/tool": {"internal/harness/compat"},
+	"internal/base/memcap":         {},
+	"internal/base/nowait":         {},
+	"internal/harness/lab":         {"internal/harness/poll", "sim/netns"},
+	"internal/harness/poll":        {},
+	"internal/base/procs":          {},
+	"internal/base/pulse":          {},
+	"internal/base/sibling":        {},
+	"internal/base/textdiff":       {},
+	"internal/harness/testenv":     {"sim/uml"},
+	"internal/base/manpage":        {},
+	"packaging":                    {},
+	"deploy":                       {},
+
+	"internal/harness/compat/stored":     {},
+	"internal/harness/testenv/oldkernel": {"internal/harness/testenv"},
+	"internal/harness/testenv/runner":    {"internal/harness/testenv"},
+	"checker/probe/internal/lenienttls":  {}, // does not authenticate servers: for health checks only
+	"internal/base/textfile":             {},
+	"internal/base/userfile":             {},
+}
+
+// pure packages decide and never act, so that the daemon and the simulator run the same code
+// and equal inputs give equal outputs.
+var pure = []string{"internal/rules/pathcheck", "internal/rules/heal", "internal/rules/fitness", "internal/rules/forecast", "internal/rules/problem", "internal/rules/released", "config/diff", "api/why", "agent/alert", "agent/rules", "vrrp", "vrrp/capture", "bfd", "config", "checker", "ipvs",
+	"ipvs/connsync",
+	"ipvs/ipvstest",
+	"cluster", "cluster/flows", "cluster/holder",
+	"cluster/replica",
+	"cluster/rollout", "node", "node/doctor", "node/doctor/firewall", "node/directors", "node/netstate", "node/announce", "sim", "sim/rehearsal",
+	"sim/scenario", "sim/swarm", "sim/wire"}
+
+// forbidden are imports a pure package must not have, with the reason.
+var forbidden = map[string]string{
+	"os":                             "a machine gets its inputs handed in, files through an opener",
+	"os/exec":                        "processes are started by node/host",
+	"net":                            "sockets belong to node/host; addresses are net/netip",
+	"net/http":                       "sockets belong to agent, and to the client in api",
+	"syscall":                        "the host belongs to node/host",
+	"math/rand":                      "randomness is a seeded stream handed in",
+	"math/rand/v2":                   "randomness is a seeded stream handed in",
+	"crypto/rand":                    "randomness is a seeded stream handed in",
+	"sync":                           "a machine has one caller; locks hide a second",
+	"sync/atomic":                    "a machine has one caller",
+	"log":                            "machines report through actions",
+	"log/slog":                       "machines report through actions",
+	"golang.org/x/sys/unix":          "the host belongs to node/host",
+	"github.com/vishvananda/netlink": "the host belongs to node/host",
+}
+
+// excepted are imports of pure packages that bring in names only, with the reason.
+var excepted = map[string]string{
+	"config sync":           "OnceValue, for a table that never changes",
+	"ipvs/ipvstest syscall": "the kernel's error numbers",
+}
+
+// netTypes is what a pure package may name of package net.
+var netTypes = []string{"IP", "IPNet", "IPMask", "HardwareAddr", "ParseMAC"}
+
+// forbiddenTime are functions of package time that read the clock.
+var forbiddenTime = []string{"Now", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep", "Since",
+	"Until"}
+
+// owner returns the package whose rules apply to pkg.
+func owner(pkg string) string {
+	if _, listed := layer[pkg]; listed {
+		return pkg
+	}
+	parent, _, _ := strings.Cut(pkg, "/internal/")
+	return parent
+}
+
+// withParts returns the given packages and their internal sub-packages.
+func withParts(t *testing.T, list []string) (all []string) {
+	for pkg := range sources(t) {
+		if slices.Contains(list, owner(pkg)) {
+			all = append(all, pkg)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+func TestImportRules(t *testing.T) {
+	for pkg, files := range sources(t) {
+		allowed, known := layer[owner(pkg)]
+		if !known {
+			t.Errorf("%s: has no place in the layer table of this test; give it one (imports go down only: cmd -> api, sim -> node -> cluster, config, vrrp, checker, ipvs)", pkg)
+			continue
+		}
+		for _, f := range files {
+			for _, imp := range f.ast.Imports {
+				path, _ := strconv.Unquote(imp.Path.Value)
+				at := f.set.Position(imp.Pos())
+				if path == "C" {
+					t.Errorf("%s: no cgo: the binaries are static", at)
+				}
+				if own, ok := strings.CutPrefix(path, module+"/"); ok && !slices.Contains(allowed, own) &&
+					!slices.Contains(allowed, owner(own)) && owner(own) != owner(pkg) {
+					t.Errorf("%s: %s must not import %s: imports go down only, and the pure packages know nothing of each other", at, pkg, own)
+				}
+				if why, ok := forbidden[path]; ok && slices.Contains(pure, owner(pkg)) &&
+					excepted[owner(pkg)+" "+path] == "" {
+					t.Errorf("%s: %s is pure and must not import %q: %s", at, pkg, path, why)
+				}
+			}
+		}
+	}
+}
+
+func TestPurePackages(t *testing.T) {
+	for pkg, files := range sources(t) {
+		if !slices.Contains(pure, owner(pkg)) {
+			continue
+		}
+		for _, f := range files {
+			ast.Inspect(f.ast, func(n ast.Node) bool {
+				switch n := n.(type) {
+				case *ast.GoStmt:
+					t.Errorf("%s: a goroutine in pure package %s: order would depend on the scheduler",
+						f.set.Position(n.Pos()), pkg)
+				case *ast.SelectorExpr:
+					if x, ok := n.X.(*ast.Ident); ok && x.Name == "net" && x.Obj == nil &&
+						!slices.Contains(netTypes,
+							n.Sel.Name) {
+						t.Errorf("%s: net.%s in pure package %s: sockets belong to node/host",
+							f.set.Position(n.Pos()),
+							n.Sel.Name, pkg)
+					}
+					if x, ok := n.X.(*ast.Ident); ok && x.Name == "time" && x.Obj == nil &&
+						slices.Contains(forbiddenTime, n.Sel.Name) {
+						t.Errorf("%s: time.%s in pure package %s: now is an argument, Deadline() an answer",
+							f.set.Position(n.Pos()), n.Sel.Name, pkg)
+					}
+				}
+				return true
+			})
+		}
+	}
+}
+
+// TestEveryPackageTeaches: a reader starts at doc.go.
+func TestEveryPackageTeaches(t *testing.T) {
+	for pkg := range sources(t) {
+		if _, err := os.Stat(filepath.Join(root(t), pkg, "doc.go")); err != nil {
+			t.Errorf("%s has no doc.go", pkg)
+		}
+	}
+}
+
+// TestNoForeignPaths: the project stands alone, whatever machine it was built on.
+func TestNoForeignPaths(t *testing.T) {
+	banned := [][]byte{[]byte("/work/" + "main"), []byte("/work/" + "shared"), []byte("../" + "shared")}
+	for _, f := range tracked(t) {
+		b, err := os.ReadFile(filepath.Join(root(t), f))
+		if err != nil {
+			continue
+		}
+		for _, w := range banned {
+			if bytes.Contains(b, w) {
+				t.Errorf("%s mentions %q: copy what is needed into testdata", f, w)
+			}
+		}
+	}
+}
+
+// TestNamedTestsExist: a document that names a test as its proof names one that is there.
+func TestNamedTestsExist(t *testing.T) {
+	exists := map[string]bool{}
+	named := map[string]string{}
+	for _, f := range tracked(t) {
+		test, doc := strings.HasSuffix(f, "_test.go"), strings.HasSuffix(f, ".md")
+		if !test && !doc {
+			continue
+		}
+		b, err := os.ReadFile(filepath.Join(root(t), f))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if test {
+			for _, m := range regexp.MustCompile(`(?m)^func (Test\w+)\(`).FindAllSubmatch(b, -1) {
+				exists[string(m[1])] = true
+			}
+			continue
+		}
+		for _, m := range regexp.MustCompile(`\bTest[A-Z]\w+`).FindAll(b, -1) {
+			named[string(m)] = f
+		}
+	}
+	for name, f := range named {
+		if !exists[name] {
+			t.Errorf("%s names %s, which does not exist: name the test that proves it now, or leave the line out", f, name)
+		}
+	}
+}
+
+type source struct {
+	set *token.FileSet
+	ast *ast.File
+}
+
+func root(t *testing.T) string {
+	t.Helper()
+	dir, err := filepath.Abs("../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// sources returns the non-test files of every package, by directory.
+func sources(t *testing.T) map[string][]source {
+	t.Helper()
+	out := map[string][]source{}
+	set := token.NewFileSet()
+	for _, f := range tracked(t) {
+		if !strings.HasSuffix(f, ".go") || strings.HasSuffix(f, "_test.go") ||
+			strings.Contains(f, "testdata/") {
+			continue
+		}
+		parsed, err := parser.ParseFile(set, filepath.Join(root(t), f), nil, parser.ParseComments)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pkg := filepath.ToSlash(filepath.Dir(f))
+		out[pkg] = append(out[pkg], source{set, parsed})
+	}
+	if len(out) == 0 {
+		t.Fatal(fmt.Errorf("no Go files found below %s", root(t)))
+	}
+	return out
+}
+
+// tracked lists every file of the tree but what builds leave behind.
+func tracked(t *testing.T) []string {
+	t.Helper()
+	var out []string
+	err := filepath.WalkDir(root(t), func(path string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		rel, _ := filepath.Rel(root(t), path)
+		if rel == ".git" {
+			// a file in a linked work tree
+			if d.IsDir() {
+				return fs.SkipDir
+			}
+			return nil
+		}
+		if d.IsDir() && (rel == "bin" || rel == "build") {
+			return fs.SkipDir
+		}
+		if d.Type().IsRegular() {
+			out = append(out, filepath.ToSlash(rel))
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}

@@ -1,0 +1,111 @@
+package heal
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/internal/rules/fitness"
+	"quorate/node"
+	"quorate/vrrp"
+)
+
+const (
+	// evidenceLife is for how long an observation of a fault can move a VIP. Later, the fault may be over.
+	evidenceLife = 8 * time.Second
+	// certainAfter failed attempts span three probes, so that two short faults are not taken for a lasting one.
+	certainAfter = 5
+	// Probes count against an owner only some time after it has taken over: at once, or after a notify script has had
+	// a minute to move a provider's address.
+	quickSettle, scriptSettle = 8 * time.Second, 70 * time.Second
+)
+
+// evidence says that an owner may fail clients.
+type evidence struct {
+	finding string // see fitness.Test; empty if there is none
+	text    string
+	peer    netip.Addr    // see fitness.Test
+	seenAt  time.Duration // when the fault was last seen for certain, or 0
+}
+
+// hostEvidence returns a finding of the owner about itself. One about its link comes first, because it can cause others.
+func hostEvidence(u *unit, owner Heard) (e evidence) {
+	host := owner.status().Instance(u.name()).Fitness.Host.List
+	for _, c := range owner.Conditions {
+		name := string(c.Case)
+		if c.Kind == node.EventPathFinding && slices.Contains(host, name) && (e.finding == "" || fitness.OfLink(name)) {
+			e = evidence{finding: name, text: owner.Name + ": " + c.Text, seenAt: owner.instant(c.Last)}
+		}
+	}
+	return e
+}
+
+// probeEvidence returns a service that has worked before, and that now fails this director's probes. It is certain
+// only if no other director reaches it, and no client does.
+func (m *Machine) probeEvidence(u *unit, owner Heard) evidence {
+	p := m.suspect(u)
+	if p.Result == "" || p.Misdelivered {
+		return evidence{}
+	}
+	e := evidence{finding: p.Service.String(), peer: u.instanceOf(p.Service.Addr()).Master,
+		text: "test connections to " + p.Service.String() + " failed while " + owner.Name + " was the owner"}
+	disputed := owner.servesClients(p.Service) || slices.ContainsFunc(m.witnesses(u), func(h Heard) bool {
+		return slices.ContainsFunc(h.Probes, func(o fitness.Probe) bool {
+			return o.Service == p.Service && (o.Result == fitness.Passed || o.Result == fitness.Pending || o.Misdelivered)
+		})
+	})
+	at, took := m.own.instant(p.Time), owner.instant(owner.status().Instance(u.name()).Since)
+	if p.Failures >= certainAfter && !disputed && at >= took+u.settle() {
+		e.seenAt = at
+	}
+	return e
+}
+
+// suspect returns this director's failing probe of a unit, or the zero value. One that is down comes first.
+func (m *Machine) suspect(u *unit) (found fitness.Probe) {
+	for _, p := range m.own.Probes {
+		fails := p.Result == fitness.Down || p.Result == fitness.Failed
+		if !fails || found.Result == fitness.Down || u.instanceOf(p.Service.Addr()) == nil {
+			continue
+		}
+		if p.Misdelivered || m.worked(u, p) {
+			found = p
+		}
+	}
+	return found
+}
+
+// worked reports whether a service has passed a probe: here or, after an automatic failover, on another director.
+func (m *Machine) worked(u *unit, p fitness.Probe) bool {
+	if p.Worked || u.moved.order.Finding == p.Service.String() {
+		return true
+	}
+	return m.inTrial(u) && slices.ContainsFunc(m.others(), func(h Heard) bool {
+		return slices.ContainsFunc(h.Probes, func(o fitness.Probe) bool { return o.Service == p.Service && o.Worked })
+	})
+}
+
+// witnesses returns the backups of a unit whose probes count, including this director.
+func (m *Machine) witnesses(u *unit) []Heard {
+	return slices.DeleteFunc(append(m.others(), m.own), func(h Heard) bool {
+		in := h.status().Instance(u.name())
+		return in == nil || in.State != vrrp.Backup.String() || in.Fitness.BadLink()
+	})
+}
+
+// instanceOf returns the instance of the unit that has a VIP, or nil.
+func (u *unit) instanceOf(vip netip.Addr) *node.InstanceStatus {
+	for k, in := range u.instances {
+		if slices.Contains(in.VIPs, vip.String()) {
+			return &u.instances[k]
+		}
+	}
+	return nil
+}
+
+func (u *unit) settle() time.Duration {
+	if slices.ContainsFunc(u.instances, func(in node.InstanceStatus) bool { return in.Notifies }) {
+		return scriptSettle
+	}
+	return quickSettle
+}

@@ -1,0 +1,127 @@
+package heal
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/forecast"
+	"quorate/node"
+	"quorate/node/directors"
+)
+
+const (
+	// recoveredFor is for how long a backup must have been without a finding. When a fault that all directors share
+	// ends, the owner may be the last to notice.
+	recoveredFor = 15 * time.Second
+	// turnEvery is how much longer a backup waits for each one that a drain would choose before it.
+	turnEvery = 2500 * time.Millisecond
+	// lossPatience is for how long after its last report a backup waits for an owner that loses packets.
+	lossPatience = time.Minute
+)
+
+// takeOver moves a unit to this director if the evidence allows it. replaced says that the cluster has moved it away
+// from here. It reports whether it needs the unit's contrast test.
+func (m *Machine) takeOver(u *unit, replaced bool) (testing bool) {
+	owner, known := m.owner(u)
+	if !known {
+		return m.awaitLossyOwner(u)
+	}
+	e := hostEvidence(u, owner)
+	if e.finding == "" {
+		e = m.probeEvidence(u, owner)
+	}
+	if e.finding == "" { // it has not been seen for certain, so it only starts the test
+		e.finding = owner.status().Instance(u.name()).Fitness.Suspect
+	}
+	// A repaired director may have its VIP back during the pause, which then begins again.
+	returns := replaced && u.moved.isRepaired(m.now)
+	waits := u.pause.lasts(m.now) && !returns || replaced && u.moved.isUnrepaired(m.now)
+	if e.finding == "" || waits || !m.mayReplace(u, owner) {
+		return false
+	}
+	o := m.failover(owner, e.finding, e.text)
+	if returns {
+		o = m.returning(owner, recovered, e.text)
+	}
+	orders, possible := m.plan(u, o, false)
+	if !possible {
+		return false
+	}
+	m.want(&u.contrast, u, fitness.Test{Finding: e.finding, Peer: e.peer})
+	if e.finding == fitness.Loss {
+		u.lossUntil = owner.AskedAt + lossPatience
+		m.alarm() // the owner's next alarms may not arrive
+	}
+	confirmed := u.contrast.contrasts(m.now, e.seenAt) || u.confirmedAt != 0 && u.contrast.proves(m.now)
+	if !confirmed || m.now-e.seenAt >= evidenceLife {
+		u.confirmedAt = 0
+		return true
+	}
+	if u.confirmedAt = cmp.Or(u.confirmedAt, m.now); m.now >= u.confirmedAt+time.Duration(m.turn(u, owner))*turnEvery {
+		m.orders, m.changed = orders, true
+	}
+	return true
+}
+
+// awaitLossyOwner keeps asking and testing while the reports of an owner that loses packets do not arrive. The next
+// report is then enough for a move.
+func (m *Machine) awaitLossyOwner(u *unit) (testing bool) {
+	if u.contrast.test.Finding != fitness.Loss || m.now >= u.lossUntil {
+		return false
+	}
+	u.confirmedAt = 0
+	m.alarm()
+	m.want(&u.contrast, u, fitness.Test{Finding: fitness.Loss})
+	return true
+}
+
+// mayReplace reports whether this director is fit, and the owner has the unit by an ordinary election.
+func (m *Machine) mayReplace(u *unit, owner Heard) bool {
+	theirs := owner.status().Instance(u.name())
+	ordered := theirs.Order != nil && theirs.Order.Kind() != node.OverrideHealing
+	if ordered || !forecast.Yields(*theirs) || owner.Local || m.own.Local {
+		return false
+	}
+	return isSuccessor(m.own, owner, u.name(), u.wasSynced) && (u.unfitAt == 0 || m.now-u.unfitAt >= recoveredFor)
+}
+
+// isSuccessor reports whether a backup has no fault of its host or checks, and would serve as well as the owner.
+// An owner that loses packets cannot keep its connections confirmed, so then it is enough that they were.
+func isSuccessor(backup, owner Heard, instance string, wasSynced bool) bool {
+	in := backup.status().Instance(instance)
+	if in.Fitness == nil || in.Order != nil && in.Order.Drains() {
+		return false
+	}
+	answer := forecast.Fitness(backup.status(), owner.status(), instance)
+	lossy := fitness.MayLosePackets(owner.status().Instance(instance).Fitness)
+	excused := lossy && wasSynced && answer.Reason == fitness.SyncUnconfirmed
+	return in.Fitness.Host.Len() == 0 && in.Fitness.Check == "" && (answer.Verdict == fitness.Fit || excused)
+}
+
+// turn returns how many backups come before this director.
+func (m *Machine) turn(u *unit, owner Heard) int {
+	var backups []forecast.Director
+	for _, h := range m.witnesses(u) {
+		if isSuccessor(h, owner, u.name(), true) {
+			backups = append(backups, h.status())
+		}
+	}
+	slices.SortFunc(backups, func(a, b forecast.Director) int { return strings.Compare(a.Name, b.Name) }) // the same on all
+	return max(0, slices.IndexFunc(forecast.Line(backups, u.name()), func(d forecast.Director) bool { return d.Name == m.own.Name }))
+}
+
+func (m *Machine) failover(owner Heard, finding, why string) node.VIPOrder {
+	return node.VIPOrder{Node: m.own.Name, By: "clusterd@" + m.own.Name, Time: m.own.Time.UTC(), Replaces: owner.Name,
+		Finding: finding, Why: why}
+}
+
+// plan returns the overrides with a failover added, unless "clusterctl failover" would refuse it or warn of a lost route.
+func (m *Machine) plan(u *unit, o node.VIPOrder, insist bool) (_ []node.VIPOrder, possible bool) {
+	d := m.all()
+	d.Insist = insist
+	orders, moves, err := d.Failover(u.name(), o)
+	return orders, err == nil && !slices.ContainsFunc(moves, func(mv directors.Move) bool { return d.LosesRoute(mv) })
+}
