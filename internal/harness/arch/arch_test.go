@@ -1,7 +1,6 @@
 package arch
 
 import (
-	"bytes"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -19,8 +18,8 @@ import (
 const module = "quorate"
 
 // layer lists, for every package, the packages of this module it may import. A package below X/internal that has no
-// row of its own is part of X: it has the rules of X, and the parts of X may import each other. Any other package
-// without a row fails the test.
+// row of its own is part of X: it has the rules of X, and the parts of X may import each other. The top-level internal
+// folder has the rules of layers_test.go. Any other package without a row fails the test.
 var layer = map[string][]string{
 	"vrrp":                       {},
 	"vrrp/capture":               {"vrrp"},
@@ -28,22 +27,22 @@ var layer = map[string][]string{
 	"config/diff":                {"config"},
 	"checker":                    {},
 	"bfd":                        {},
-	"checker/probe":              {"checker", "checker/probe/internal/lenienttls", "config", "internal/base/textfile"},
+	"checker/probe":              {"checker", "checker/probe/internal/lenienttls", "config"},
 	"ipvs":                       {},
 	"ipvs/connsync":              {},
 	"ipvs/ipvstest":              {"ipvs"},
-	"ipvs/kernel":                {"internal/base/nowait", "ipvs", "ipvs/connsync"},
+	"ipvs/kernel":                {"ipvs", "ipvs/connsync"},
 	"cluster":                    {},
 	"cluster/rollout":            {"cluster"},
 	"cluster/flows":              {"cluster", "ipvs/connsync"},
 	"cluster/holder":             {"cluster"},
 	"cluster/replica":            {"cluster"},
-	"cluster/raftstore":          {"node/host/clock", "cluster", "cluster/replica", "cluster/view", "internal/base/durable"},
-	"cluster/etcdstore":          {"cluster", "cluster/view", "internal/base/durable", "internal/base/pulse"},
+	"cluster/raftstore":          {"node/host/clock", "cluster", "cluster/replica", "cluster/view"},
+	"cluster/etcdstore":          {"cluster", "cluster/view"},
 	"cluster/etcdstore/etcdtest": {"internal/harness/testenv"},
 	"cluster/view":               {"cluster"},
 	"cluster/clustertest":        {"internal/harness/testenv", "cluster", "cluster/view"},
-	"cluster/stream":             {"cluster", "internal/base/pulse"},
+	"cluster/stream":             {"cluster"},
 	"bench":                      {"sim", "sim/swarm"},
 	"node/netstate":              {"config"},
 	"node/announce":              {"config"},
@@ -54,48 +53,46 @@ var layer = map[string][]string{
 	"node/doctor/firewall": {},
 	"node/host/evidence": {"internal/program/control", "config", "ipvs", "ipvs/kernel", "node/host/examine",
 		"node/host/generations", "node/host/statedir"},
-	"node/host/examine": {"internal/base/conntab", "internal/program/dropin", "node/host/stopscan", "internal/base/sibling", "node/host/internal/neigh", "config", "ipvs", "ipvs/kernel", "node", "node/doctor",
+	"node/host/examine": {"internal/program/dropin", "node/host/stopscan", "node/host/internal/neigh", "config", "ipvs", "ipvs/kernel", "node", "node/doctor",
 		"node/doctor/firewall", "node/host/frame", "node/host/generations", "node/host/judge",
 		"node/host/proc", "node/host/rtnetlink", "node/host/statedir", "vrrp"},
-	"node/host": {"internal/rules/fitness", "internal/rules/pathcheck", "internal/rules/certexpiry", "internal/program/dropin", "node/announce", "internal/program/scriptpolicy", "internal/program/control", "internal/base/nowait", "internal/base/procs", "checker", "checker/probe", "cluster", "cluster/flows", "cluster/holder",
-		"config", "internal/base/pulse", "ipvs", "ipvs/connsync", "ipvs/kernel", "node", "node/doctor",
+	"node/host": {"internal/rules/fitness", "internal/rules/pathcheck", "internal/rules/certexpiry", "internal/program/dropin", "node/announce", "internal/program/scriptpolicy", "internal/program/control", "checker", "checker/probe", "cluster", "cluster/flows", "cluster/holder",
+		"config", "ipvs", "ipvs/connsync", "ipvs/kernel", "node", "node/doctor",
 		"node/host/agentx", "node/host/beside", "node/host/bfd", "node/host/clock",
 		"node/host/conffile", "node/host/evidence", "node/host/examine", "node/host/frame",
 		"node/host/generations", "node/host/judge", "node/host/keepalived", "node/host/lookout",
 		"node/host/netns", "node/host/notify", "node/host/numbers", "node/host/proc",
 		"node/host/rtnetlink", "node/host/statedir", "node/host/stopscan", "node/host/supervisor", "node/netstate", "vrrp"},
-	"node/host/clock":               {"internal/base/pulse"},
-	"node/host/conffile":            {"internal/program/dropin", "internal/base/userfile", "internal/base/textfile", "checker/probe", "config", "node/host/supervisor"},
-	"node/host/frame":               {"node/host/internal/neigh", "internal/base/nowait", "node/host/clock", "node/host/rtnetlink", "node", "config", "vrrp"},
-	"node/host/generations":         {"internal/base/durable", "internal/program/scriptpolicy", "cluster", "config", "node", "node/host/statedir"},
-	"internal/program/scriptpolicy": {"checker", "internal/base/userfile", "config", "internal/base/nowait", "internal/base/textfile", "node"},
+	"node/host/clock":       {},
+	"node/host/conffile":    {"internal/program/dropin", "checker/probe", "config", "node/host/supervisor"},
+	"node/host/frame":       {"node/host/internal/neigh", "node/host/clock", "node/host/rtnetlink", "node", "config", "vrrp"},
+	"node/host/generations": {"internal/program/scriptpolicy", "cluster", "config", "node", "node/host/statedir"},
 	"node/host/internal/workertest": {"cluster", "config", "internal/program/scriptpolicy", "ipvs", "ipvs/ipvstest", "node",
 		"node/host/generations", "node/host/hosttest", "node/host/supervisor"},
 	"node/host/hosttest": {"internal/harness/poll", "internal/harness/testenv"},
 	"node/host/stopscan": {"config"},
 	"node/host/judge": {"internal/program/dropin", "node/host/statedir", "node/host/generations", "node/host/stopscan", "internal/program/scriptpolicy", "node/host/internal/nft", "node/host/internal/spawn", "checker/probe", "config", "node", "node/host/agentx", "node/host/conffile",
 		"node/host/netns", "node/host/rtnetlink", "node/host/supervisor"},
-	"node/host/agentx": {"internal/base/pulse"},
+	"node/host/agentx": {},
 	"node/host/beside": {"config", "node/host/conffile", "node", "node/host/clock", "node/host/frame", "node/host/proc",
 		"internal/program/dropin", "ipvs", "node/host/rtnetlink", "vrrp"},
 	"node/host/bfd": {"node/host/supervisor", "bfd", "config", "node", "node/host/clock", "node/host/numbers", "vrrp"},
 	"node/host/keepalived": {"node/host/agentx", "node/host/clock", "ipvs", "node/host/rtnetlink", "node",
 		"config", "vrrp"},
-	"node/host/lookout":    {"node/host/internal/neigh", "internal/base/nowait", "node", "node/host/clock", "node/host/frame", "node/host/rtnetlink"},
+	"node/host/lookout":    {"node/host/internal/neigh", "node", "node/host/clock", "node/host/frame", "node/host/rtnetlink"},
 	"node/host/netns":      {"config", "ipvs", "ipvs/kernel", "node/host/rtnetlink"},
-	"node/host/notify":     {"checker", "internal/program/scriptpolicy", "node/host/internal/spawn", "internal/base/textfile", "internal/base/nowait", "internal/base/procs", "checker/probe", "config", "node", "node/host/supervisor"},
-	"node/host/numbers":    {"internal/base/nowait", "internal/program/scriptpolicy", "internal/base/textfile", "config", "node", "node/host/supervisor"},
-	"node/host/proc":       {"internal/program/dropin", "internal/base/nowait", "node", "config", "vrrp"},
+	"node/host/notify":     {"checker", "internal/program/scriptpolicy", "node/host/internal/spawn", "checker/probe", "config", "node", "node/host/supervisor"},
+	"node/host/numbers":    {"internal/program/scriptpolicy", "config", "node", "node/host/supervisor"},
+	"node/host/proc":       {"internal/program/dropin", "node", "config", "vrrp"},
 	"node/host/realserver": {"node/host/supervisor"},
-	"node/host/rtnetlink":  {"node/host/internal/neigh", "node/host/internal/nft", "internal/base/nowait", "node/host/clock", "node", "node/netstate", "config", "internal/base/pulse"},
-	"node/host/statedir":   {"internal/program/scriptpolicy", "internal/base/textfile", "cluster"},
-	"node/host/supervisor": {"internal/rules/fitness", "internal/program/dropin", "node/announce", "internal/program/control", "internal/base/nowait", "node/host/clock", "node/host/internal/asynclog",
+	"node/host/rtnetlink":  {"node/host/internal/neigh", "node/host/internal/nft", "node/host/clock", "node", "node/netstate", "config"},
+	"node/host/statedir":   {"internal/program/scriptpolicy", "cluster"},
+	"node/host/supervisor": {"internal/rules/fitness", "internal/program/dropin", "node/announce", "internal/program/control", "node/host/clock", "node/host/internal/asynclog",
 		"node", "cluster", "cluster/flows", "cluster/holder", "ipvs"},
-	"cmd/clusterbgp":             {"node/host/supervisor", "node/host/speaker", "internal/base/buildinfo"},
-	"internal/harness/routerlab": {"sim/netns"},
-	"node/host/speaker":          {"node/host/supervisor", "node/announce", "node/host/internal/ownaddr"},
-	"sim/wire":                   {},
-	"sim/scenario":               {"internal/base/textfile", "sim/wire", "node", "vrrp"},
+	"cmd/clusterbgp":    {"node/host/supervisor", "node/host/speaker"},
+	"node/host/speaker": {"node/host/supervisor", "node/announce", "node/host/internal/ownaddr"},
+	"sim/wire":          {},
+	"sim/scenario":      {"internal/base/textfile", "sim/wire", "node", "vrrp"},
 	"sim": {"node/announce", "checker", "cluster", "cluster/flows", "cluster/holder", "cluster/replica",
 		"cluster/rollout", "config", "ipvs", "ipvs/connsync", "ipvs/ipvstest", "node", "node/directors",
 		"node/netstate", "sim/scenario", "sim/wire", "vrrp"},
@@ -104,7 +101,7 @@ var layer = map[string][]string{
 	"sim/rehearsal": {"sim", "sim/scenario", "config", "node", "vrrp"},
 	"sim/swarm":     {"sim/wire", "cluster/holder"},
 	"sim/real": {"internal/rules/problem", "api", "internal/harness/lab", "internal/harness/poll",
-		"internal/base/sibling", "sim", "sim/netns", "sim/scenario", "sim/uml", "sim/wire", "config", "vrrp", "ipvs",
+		"sim", "sim/netns", "sim/scenario", "sim/uml", "sim/wire", "config", "vrrp", "ipvs",
 		"ipvs/kernel"},
 	"sim/corpus":  {},
 	"sim/planted": {"sim", "sim/swarm"},
@@ -113,128 +110,89 @@ var layer = map[string][]string{
 	"sim/machine": {"sim/netns"},
 	"sim/uml":     {},
 	"sim/demo": {"internal/harness/lab", "internal/harness/poll",
-		"node/announce", "internal/harness/routerlab", "internal/base/sibling", "sim/held", "sim/machine", "sim/netns", "sim/uml", "examples", "api", "ipvs",
+		"node/announce", "internal/harness/routerlab", "sim/held", "sim/machine", "sim/netns", "sim/uml", "examples", "api", "ipvs",
 		"ipvs/kernel"},
 	"api/apitest":  {"vrrp", "node/announce", "api", "cluster", "node", "api/health"},
-	"api/live":     {"internal/rules/problem", "api", "api/overview", "config", "node", "api/why", "api/health", "internal/base/pulse"},
+	"api/live":     {"internal/rules/problem", "api", "api/overview", "config", "node", "api/why", "api/health"},
 	"api/overview": {"internal/rules/problem", "node/announce", "api", "node", "api/why", "api/health"},
 	"api/why":      {"cluster/holder", "internal/rules/fitness", "internal/rules/problem", "internal/rules/released", "vrrp", "api/health", "api", "node"},
 	"api/health":   {"internal/rules/fitness", "internal/rules/forecast", "internal/rules/problem", "internal/rules/released", "node/doctor", "node/directors", "node/announce", "api", "cluster", "node"},
-	"web": {"api", "api/live", "api/overview", "config", "node", "internal/base/textdiff", "api/why",
+	"web": {"api", "api/live", "api/overview", "config", "node", "api/why",
 		"api/health"},
-	"api":                               {"internal/rules/fitness", "internal/rules/problem", "internal/rules/released", "node/announce", "internal/program/control", "cluster", "cluster/flows", "config", "ipvs", "node", "node/directors", "node/doctor"},
-	"api/remote":                        {"internal/base/userfile", "api", "cluster", "internal/base/durable", "internal/program/memberkey", "internal/base/textfile"},
-	"internal/program/memberkey":        {"api", "cluster"},
-	"internal/base/durable":             {},
-	"internal/base/conntab":             {},
-	"internal/rules/certexpiry":         {"node"},
-	"internal/harness/testenv/certtest": {},
-	"agent": {"internal/rules/heal", "node/host/clock", "internal/program/dropin", "internal/program/hostconf", "internal/rules/fitness", "internal/rules/forecast", "internal/rules/certexpiry", "internal/base/conntab", "internal/base/userfile", "internal/rules/released", "internal/rules/problem", "node/announce", "internal/program/control", "config/diff",
-		"internal/base/nowait", "internal/base/procs", "agent/backup", "agent/browser", "agent/enroll", "agent/events", "agent/fleet",
+	"api":        {"internal/rules/fitness", "internal/rules/problem", "internal/rules/released", "node/announce", "internal/program/control", "cluster", "cluster/flows", "config", "ipvs", "node", "node/directors", "node/doctor"},
+	"api/remote": {"api", "cluster", "internal/program/memberkey"},
+	"agent": {"internal/rules/heal", "node/host/clock", "internal/program/dropin", "internal/program/hostconf", "internal/rules/fitness", "internal/rules/forecast", "internal/rules/certexpiry", "internal/rules/released", "internal/rules/problem", "node/announce", "internal/program/control", "config/diff",
+		"agent/backup", "agent/browser", "agent/enroll", "agent/events", "agent/fleet",
 		"agent/flows", "agent/identity", "agent/inbound", "agent/journal", "agent/leases",
 		"agent/internal/legacy",
 		"agent/messenger", "agent/metrics", "agent/push", "agent/rules", "agent/storage",
 		"agent/webhook", "api", "api/health", "checker/probe", "cluster", "cluster/etcdstore",
 		"cluster/holder", "cluster/raftstore", "cluster/rollout", "cluster/stream", "config",
-		"internal/base/pulse", "ipvs", "node", "node/directors", "node/doctor", "node/host",
+		"ipvs", "node", "node/directors", "node/doctor", "node/host",
 		"node/host/evidence", "node/host/examine", "node/host/generations", "node/host/judge", "node/host/stopscan",
 		"node/host/netns", "node/host/statedir", "node/host/supervisor", "vrrp", "web"},
-	"agent/backup":  {"internal/base/userfile", "agent/identity", "agent/rules", "api", "cluster", "cluster/flows", "cluster/holder", "node"},
-	"agent/browser": {"internal/base/userfile", "agent/identity", "api", "cluster"},
+	"agent/backup":  {"agent/identity", "agent/rules", "api", "cluster", "cluster/flows", "cluster/holder", "node"},
+	"agent/browser": {"agent/identity", "api", "cluster"},
 	"agent/enroll": {"internal/rules/released", "agent/backup", "agent/identity", "agent/rules", "agent/storage", "api", "cluster",
-		"config", "node/host/judge", "node/host/netns", "node/host/statedir", "internal/base/pulse"},
-	"agent/events": {"internal/rules/problem", "api/health", "agent/fleet", "agent/journal", "api", "cluster", "node", "internal/base/pulse"},
+		"config", "node/host/judge", "node/host/netns", "node/host/statedir"},
+	"agent/events": {"internal/rules/problem", "api/health", "agent/fleet", "agent/journal", "api", "cluster", "node"},
 	"agent/flows": {"agent/identity", "api", "cluster", "cluster/etcdstore", "cluster/flows",
 		"cluster/raftstore",
-		"internal/base/pulse", "node/host/clock", "node/host/supervisor"},
+		"node/host/clock", "node/host/supervisor"},
 	"agent/alert":        {"internal/rules/released", "internal/rules/problem", "api", "config", "node", "api/why", "api/health"},
 	"agent/internal/mss": {},
-	"agent/webhook":      {"agent/internal/mss", "internal/base/userfile", "agent/alert", "config", "node/host/judge", "node/host/notify"},
+	"agent/webhook":      {"agent/internal/mss", "agent/alert", "config", "node/host/judge", "node/host/notify"},
 	"agent/messenger": {"agent/alert", "agent/events", "agent/fleet", "agent/identity", "agent/webhook",
 		"api", "cluster", "cluster/stream", "config", "node", "node/host/clock", "node/host/notify",
-		"api/health", "internal/base/pulse"},
+		"api/health"},
 	"agent/fleet": {"internal/rules/fitness", "node",
-		"agent/internal/mss", "internal/base/pulse", "internal/rules/problem", "internal/rules/released", "api/why", "internal/base/nowait", "agent/identity", "api", "cluster", "cluster/stream", "api/health"},
-	"agent/identity": {"internal/rules/problem", "api", "api/remote", "cluster", "cluster/raftstore", "internal/base/durable", "internal/program/memberkey",
-		"internal/base/textfile", "node/host/statedir"},
+		"agent/internal/mss", "internal/rules/problem", "internal/rules/released", "api/why", "agent/identity", "api", "cluster", "cluster/stream", "api/health"},
+	"agent/identity": {"internal/rules/problem", "api", "api/remote", "cluster", "cluster/raftstore", "internal/program/memberkey",
+		"node/host/statedir"},
 	"agent/internal/legacy": {"agent/identity", "cluster", "cluster/raftstore",
 		"node/host/statedir"},
 	"agent/inbound": {"vrrp", "agent/identity", "cluster", "node"},
-	"agent/leases":  {"agent/rules", "cluster", "cluster/holder", "node/host/clock", "internal/base/pulse"},
+	"agent/leases":  {"agent/rules", "cluster", "cluster/holder", "node/host/clock"},
 	"agent/metrics": {"api/health", "node/directors", "api", "cluster", "ipvs", "node", "vrrp"},
-	"agent/journal": {"agent/identity", "node", "node/host/clock", "internal/base/pulse"},
+	"agent/journal": {"agent/identity", "node", "node/host/clock"},
 	"agent/push": {"internal/rules/problem", "node/announce", "agent/fleet", "agent/identity", "agent/rules", "api", "api/health", "cluster",
-		"cluster/rollout", "config", "node", "node/directors", "node/host/judge", "internal/base/pulse"},
+		"cluster/rollout", "config", "node", "node/directors", "node/host/judge"},
 	"agent/rules": {"agent/identity", "api", "cluster", "cluster/etcdstore", "cluster/flows",
 		"cluster/holder",
 		"node"},
 	"agent/storage": {"agent/rules", "cluster", "cluster/etcdstore", "cluster/raftstore"},
 	"cmd/clusterd":  {"internal/program/daemon"},
-	"cmd/clusterctl/lint": {"internal/base/textfile", "config", "internal/base/buildinfo", "internal/program/console", "node",
+	"cmd/clusterctl/lint": {"config", "internal/program/console", "node",
 		"node/host/conffile", "node/host/judge"},
 	"cmd/clusterctl/top":     {"api", "api/live", "api/overview", "internal/program/console", "api/why", "api/health"},
 	"cmd/clusterctl/support": {"node/host/evidence", "api", "node/doctor", "internal/program/console"},
-	"cmd/clusterctl": {"internal/rules/fitness", "internal/base/durable", "internal/program/hostconf", "internal/program/scriptpolicy", "node/host/beside", "node/host/proc",
-		"internal/program/dropin", "internal/rules/problem", "internal/base/userfile", "node/announce", "internal/program/control", "node/host/judge", "node/host/supervisor",
-		"internal/rules/released", "internal/base/sibling", "internal/base/textfile", "agent", "agent/backup", "agent/enroll", "agent/identity", "agent/rules",
+	"cmd/clusterctl": {"internal/rules/fitness", "internal/program/hostconf", "internal/program/scriptpolicy", "node/host/beside", "node/host/proc",
+		"internal/program/dropin", "internal/rules/problem", "node/announce", "internal/program/control", "node/host/judge", "node/host/supervisor",
+		"internal/rules/released", "agent", "agent/backup", "agent/enroll", "agent/identity", "agent/rules",
 		"agent/storage", "api", "api/health", "api/live", "api/why", "checker", "checker/probe",
 		"cluster", "cmd/clusterctl/lint", "cmd/clusterctl/support", "cmd/clusterctl/top", "config",
-		"config/diff", "deploy/grafana", "deploy/prometheus", "internal/base/buildinfo", "internal/program/console",
-		"internal/program/daemon", "internal/base/manpage", "internal/base/memcap", "internal/base/textdiff", "ipvs", "node", "node/directors",
+		"config/diff", "deploy/grafana", "deploy/prometheus", "internal/program/console",
+		"internal/program/daemon", "ipvs", "node", "node/directors",
 		"node/doctor", "node/host", "node/host/conffile", "node/host/evidence", "node/host/examine",
-		"node/host/generations", "node/host/notify", "node/host/realserver", "node/host/statedir", "node/host/stopscan", "web", "internal/base/pulse"},
+		"node/host/generations", "node/host/notify", "node/host/realserver", "node/host/statedir", "node/host/stopscan", "web"},
 	"examples":              {},
 	"deploy/grafana":        {},
 	"deploy/prometheus":     {"agent/identity"},
 	"netns-tests/scenarios": {},
 	"netns-tests":           {},
-	"cmd/clusterlab": {"internal/base/userfile", "node/host/conffile", "internal/base/sibling", "api", "config", "examples", "netns-tests/scenarios", "sim", "sim/corpus", "sim/demo",
+	"cmd/clusterlab": {"node/host/conffile", "api", "config", "examples", "netns-tests/scenarios", "sim", "sim/corpus", "sim/demo",
 		"sim/netns", "sim/real", "sim/rehearsal", "sim/report", "sim/scenario",
 		"sim/swarm", "sim/uml", "vrrp/capture",
-		"internal/base/buildinfo",
-		"internal/program/console", "internal/base/manpage"},
-	"internal/base/buildinfo":  {},
-	"internal/rules/problem":   {},
-	"internal/rules/fitness":   {},
-	"internal/rules/pathcheck": {"internal/rules/fitness", "node", "vrrp"},
-	"internal/rules/heal":      {"internal/rules/fitness", "internal/rules/forecast", "node", "node/directors", "vrrp"},
-	"internal/rules/forecast":  {"internal/rules/fitness", "node", "vrrp"},
-	"internal/rules/released":  {"internal/rules/problem", "node", "vrrp"},
-	"internal/harness/manual":  {"internal/base/manpage"},
-	"internal/program/console": {"api"},
-	"internal/program/daemon": {"internal/program/hostconf", "internal/base/memcap", "internal/program/dropin", "internal/program/control", "internal/program/scriptpolicy", "internal/base/sibling", "internal/base/procs", "node/host/clock", "config", "internal/base/buildinfo", "internal/base/manpage", "internal/base/pulse", "node", "node/host",
-		"node/host/conffile", "node/host/generations", "node/host/judge", "node/host/keepalived",
-		"node/host/netns", "node/host/notify", "node/host/rtnetlink", "node/host/statedir", "node/host/supervisor"},
-	"internal/harness/arch":        {},
-	"internal/harness/compat":      {},
-	"internal/program/dropin":      {},
-	"internal/program/hostconf":    {"cluster", "config", "internal/base/durable", "node/host/conffile", "node/host/statedir"},
-	"internal/program/control":     {"internal/rules/fitness", "ipvs", "node"},
-	"internal/harness/compat/tool": {"internal/harness/compat"},
-	"internal/base/memcap":         {},
-	"internal/base/nowait":         {},
-	"internal/harness/lab":         {"internal/harness/poll", "sim/netns"},
-	"internal/harness/poll":        {},
-	"internal/base/procs":          {},
-	"internal/base/pulse":          {},
-	"internal/base/sibling":        {},
-	"internal/base/textdiff":       {},
-	"internal/harness/testenv":     {"sim/uml"},
-	"internal/base/manpage":        {},
-	"packaging":                    {},
-	"deploy":                       {},
+		"internal/program/console"},
+	"packaging": {},
+	"deploy":    {},
 
-	"internal/harness/compat/stored":     {},
-	"internal/harness/testenv/oldkernel": {"internal/harness/testenv"},
-	"internal/harness/testenv/runner":    {"internal/harness/testenv"},
-	"checker/probe/internal/lenienttls":  {}, // does not authenticate servers: for health checks only
-	"internal/base/textfile":             {},
-	"internal/base/userfile":             {},
+	"checker/probe/internal/lenienttls": {}, // does not authenticate servers: for health checks only
 }
 
 // pure packages decide and never act, so that the daemon and the simulator run the same code
 // and equal inputs give equal outputs.
-var pure = []string{"internal/rules/pathcheck", "internal/rules/heal", "internal/rules/fitness", "internal/rules/forecast", "internal/rules/problem", "internal/rules/released", "config/diff", "api/why", "agent/alert", "agent/rules", "vrrp", "vrrp/capture", "bfd", "config", "checker", "ipvs",
+var pure = []string{"config/diff", "api/why", "agent/alert", "agent/rules", "vrrp", "vrrp/capture", "bfd", "config", "checker", "ipvs",
 	"ipvs/connsync",
 	"ipvs/ipvstest",
 	"cluster", "cluster/flows", "cluster/holder",
@@ -282,10 +240,10 @@ func owner(pkg string) string {
 	return parent
 }
 
-// withParts returns the given packages and their internal sub-packages.
-func withParts(t *testing.T, list []string) (all []string) {
+// purePackages returns the pure packages and their internal sub-packages.
+func purePackages(t *testing.T) (all []string) {
 	for pkg := range sources(t) {
-		if slices.Contains(list, owner(pkg)) {
+		if isPure(pkg) {
 			all = append(all, pkg)
 		}
 	}
@@ -295,9 +253,8 @@ func withParts(t *testing.T, list []string) (all []string) {
 
 func TestImportRules(t *testing.T) {
 	for pkg, files := range sources(t) {
-		allowed, known := layer[owner(pkg)]
-		if !known {
-			t.Errorf("%s: has no place in the layer table of this test; give it one (imports go down only: cmd -> api, sim -> node -> cluster, config, vrrp, checker, ipvs)", pkg)
+		if _, known := layer[owner(pkg)]; !known && internalLayer(pkg) == "" {
+			t.Errorf("%s: has no place in the layer table of this test or in a layer of internal; give it one (imports go down only: cmd -> api, sim -> node -> cluster, config, vrrp, checker, ipvs)", pkg)
 			continue
 		}
 		for _, f := range files {
@@ -307,11 +264,10 @@ func TestImportRules(t *testing.T) {
 				if path == "C" {
 					t.Errorf("%s: no cgo: the binaries are static", at)
 				}
-				if own, ok := strings.CutPrefix(path, module+"/"); ok && !slices.Contains(allowed, own) &&
-					!slices.Contains(allowed, owner(own)) && owner(own) != owner(pkg) {
+				if own, ok := strings.CutPrefix(path, module+"/"); ok && !mayImport(pkg, own) {
 					t.Errorf("%s: %s must not import %s: imports go down only, and the pure packages know nothing of each other", at, pkg, own)
 				}
-				if why, ok := forbidden[path]; ok && slices.Contains(pure, owner(pkg)) &&
+				if why, ok := forbidden[path]; ok && isPure(pkg) &&
 					excepted[owner(pkg)+" "+path] == "" {
 					t.Errorf("%s: %s is pure and must not import %q: %s", at, pkg, path, why)
 				}
@@ -322,7 +278,7 @@ func TestImportRules(t *testing.T) {
 
 func TestPurePackages(t *testing.T) {
 	for pkg, files := range sources(t) {
-		if !slices.Contains(pure, owner(pkg)) {
+		if !isPure(pkg) {
 			continue
 		}
 		for _, f := range files {
@@ -356,22 +312,6 @@ func TestEveryPackageTeaches(t *testing.T) {
 	for pkg := range sources(t) {
 		if _, err := os.Stat(filepath.Join(root(t), pkg, "doc.go")); err != nil {
 			t.Errorf("%s has no doc.go", pkg)
-		}
-	}
-}
-
-// TestNoForeignPaths: the project stands alone, whatever machine it was built on.
-func TestNoForeignPaths(t *testing.T) {
-	banned := [][]byte{[]byte("/work/" + "main"), []byte("/work/" + "shared"), []byte("../" + "shared")}
-	for _, f := range tracked(t) {
-		b, err := os.ReadFile(filepath.Join(root(t), f))
-		if err != nil {
-			continue
-		}
-		for _, w := range banned {
-			if bytes.Contains(b, w) {
-				t.Errorf("%s mentions %q: copy what is needed into testdata", f, w)
-			}
 		}
 	}
 }

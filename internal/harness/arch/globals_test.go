@@ -18,7 +18,7 @@ import (
 func TestPurePackagesKeepNothing(t *testing.T) {
 	compiled := compiledImports(t)
 	all := sources(t)
-	for _, pkg := range withParts(t, pure) {
+	for _, pkg := range purePackages(t) {
 		for _, w := range globalWrites(t, pkg, all[pkg], compiled) {
 			t.Errorf("%s: %s: %s is pure, and a variable of the package would outlive its machine: two directors in one "+
 				"simulator would share it, and a second run would start where the first one ended. "+
@@ -154,7 +154,7 @@ func takesAddress(s *types.Selection) bool {
 func compiledImports(t *testing.T, more ...string) types.Importer {
 	t.Helper()
 	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
-	for _, pkg := range append(more, withParts(t, pure)...) {
+	for _, pkg := range append(more, purePackages(t)...) {
 		args = append(args, "./"+pkg)
 	}
 	cmd := exec.Command("go", args...)

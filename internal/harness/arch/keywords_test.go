@@ -83,7 +83,7 @@ func TestSupportedKeywordsAreUsed(t *testing.T) {
 // unusedFields returns the exported fields of the configuration model, as Type.Field, that no actor reads, either
 // itself, through a function of package config, or through a field that inherits its value.
 func unusedFields(t *testing.T) []string {
-	all, compiled := sources(t), compiledImports(t, withParts(t, actors)...)
+	all, compiled := sources(t), compiledImports(t, actorPackages(t)...)
 	check := func(pkg string) (*types.Package, *types.Info, []*ast.File) {
 		info := &types.Info{Uses: map[*ast.Ident]types.Object{}, Defs: map[*ast.Ident]types.Object{}}
 		var files []*ast.File
@@ -136,7 +136,7 @@ func unusedFields(t *testing.T) []string {
 			return true
 		})
 	}
-	for _, pkg := range withParts(t, actors) {
+	for _, pkg := range actorPackages(t) {
 		_, info, files := check(pkg)
 		for _, f := range files {
 			visit(f, info)
@@ -202,4 +202,11 @@ func modelFields(config *types.Package) map[types.Object]string {
 	}
 	walk("", config.Scope().Lookup("Config").Type())
 	return names
+}
+
+// actorPackages returns the actors and their internal sub-packages.
+func actorPackages(t *testing.T) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(sources(t))), func(pkg string) bool {
+		return !slices.Contains(actors, owner(pkg))
+	})
 }
