@@ -16,7 +16,8 @@ import (
 )
 
 // grayCases are those that run outside a soak. Loss is not among them, because its times are a matter of chance.
-var grayCases = []string{"nginx-2-route", "nginx-2-wrong-gateway", "nginx-3-mtu", "nginx-2-firewall", "nginx-2-acl"}
+var grayCases = []string{"nginx-2-route", "nginx-2-wrong-gateway", "nginx-3-mtu", "nginx-2-firewall", "nginx-2-acl",
+	"lvs-2-forwarding"}
 
 // A fault on the owner alone ends for its clients within the time of the manual, and every view names it. A soak runs all
 // cases, first has the fault on a backup and on all directors, and has keepalived as a control.

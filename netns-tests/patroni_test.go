@@ -96,9 +96,6 @@ func TestPatroni(t *testing.T) {
 
 // TestPatroniSilentSoak has the cases in which the last answer of a silent Patroni becomes wrong.
 func TestPatroniSilentSoak(t *testing.T) {
-	if !testenv.Soak() {
-		return
-	}
 	s := newPatroniSite(t)
 	t.Log("Patroni is stopped for longer than its ttl, during a push and an upgrade")
 	conf := string(readFile(t, "../examples/patroni.conf"))
@@ -136,9 +133,6 @@ func TestPatroniSilentSoak(t *testing.T) {
 
 // In TestPatroniDeposedSoak, another host is promoted while the old primary stays writable.
 func TestPatroniDeposedSoak(t *testing.T) {
-	if !testenv.Soak() {
-		return
-	}
 	s := newPatroniSite(t)
 	s.synchronous()
 	s.changes("stalled Patroni", func() { s.signal("STOP", s.primary) }, func() {
@@ -156,9 +150,6 @@ func TestPatroniDeposedSoak(t *testing.T) {
 }
 
 func TestPatroniSoak(t *testing.T) {
-	if !testenv.Soak() {
-		return
-	}
 	s := newPatroniSite(t)
 	s.undisturbed(func() {
 		for _, host := range []string{s.replica, s.primary} {

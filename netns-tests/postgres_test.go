@@ -152,11 +152,8 @@ func TestPostgresFormerPrimary(t *testing.T) {
 }
 
 func TestPostgresSoak(t *testing.T) {
-	if !testenv.Soak() {
-		return
-	}
 	t.Parallel()
-	for i, c := range []struct {
+	for _, c := range []struct {
 		name string
 		play func(*pgSite)
 	}{
@@ -164,9 +161,7 @@ func TestPostgresSoak(t *testing.T) {
 		{"standby-behind", (*pgSite).standbyBehind}, {"interrupted", (*pgSite).interrupted},
 		{"partition", (*pgSite).partition},
 	} {
-		if testenv.SoakTakes(i) {
-			t.Run(c.name, func(t *testing.T) { c.play(newPGSite(t)) })
-		}
+		t.Run(c.name, func(t *testing.T) { c.play(newPGSite(t)) })
 	}
 }
 
