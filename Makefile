@@ -78,8 +78,8 @@ test-fast:
 bench: build
 	bench/run
 
-# Long tests that CI does not wait for. SOAK is the time for them, or jobs, or both.
-SOAK ?= 1h
+# Long tests that CI does not wait for. SOAK is the time for them, or jobs, or both. The searches take three hours.
+SOAK ?= search
 soak: peers
 	scripts/soak $(SOAK)
 

@@ -54,7 +54,7 @@ func soakJobs(t *testing.T) (jobs []soakJob) {
 				j.run = regexp.MustCompile("^" + words[i+2] + "$")
 			}
 		}
-		if slices.Contains(words, "long") || slices.Contains(words, "fuzz") {
+		if slices.Contains(words, "long") || slices.Contains(words, "sample") || slices.Contains(words, "fuzz") {
 			jobs = append(jobs, j)
 		}
 	}

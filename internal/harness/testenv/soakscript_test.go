@@ -15,7 +15,7 @@ import (
 
 // fakeJobs replaces scripts/soak-jobs. A job notes its name and seed, and runs the script build/NAME if there is one.
 const fakeJobs = `#!/bin/sh
-[ $# != 0 ] || exec printf '%s command\n' a b/1 b/12
+[ $# != 0 ] || exec printf '%s command\n' a b/1 b/12 $MORE_JOBS
 echo "$1 $2" | tee -a build/ran
 [ ! -e "build/$1" ] || . "build/$1"
 `
@@ -38,7 +38,7 @@ func newSoakRepo(t *testing.T) soakRepo {
 		t.Fatal(err)
 	}
 	r.expect(0, `mkdir -p scripts build/b; cp "$1/scripts/soak" scripts; cp "$1/.gitattributes" .
-		printf %s "$2" >scripts/soak-jobs; chmod +x scripts/*; : >scripts/soak-record; echo /build >.gitignore
+		printf %s "$2" >scripts/soak-jobs; chmod +x scripts/*; : >scripts/soak-record; echo /build >.gitignore; echo 1.0 >VERSION
 		git init -q; git checkout -qb main; git add .; git commit -qm first; git tag first`, root, fakeJobs)
 	return r
 }
@@ -90,8 +90,8 @@ func TestSoakRunsOldestFirst(t *testing.T) {
 	r.expect(0, "scripts/soak b/1")
 	first := r.ran("b/1")[0]
 	r.expect(0, "scripts/soak 1h")
-	if s := r.ran("a", "b/12", "b/1"); s[0] != first || s[1] != first || s[2] == first {
-		t.Errorf("seeds %v after %s: all jobs must share a seed, and none may repeat it", s, first)
+	if s := r.ran("a", "b/12", "b/1"); s[0] != first || s[1] != first || s[2] != first {
+		t.Errorf("seeds %v after %s: the parts of a table must share a seed", s, first)
 	}
 	// The record travels with the repository. The time limit leaves room for one job.
 	r.expect(0, `git commit -qam record; git clone -q . build/clone; cd build/clone
@@ -107,6 +107,27 @@ func TestSoakRunsOldestFirst(t *testing.T) {
 	r.ran("a")
 }
 
+func TestSoakSeeds(t *testing.T) {
+	r := newSoakRepo(t)
+	r.expect(0, `export MORE_JOBS=search/x; scripts/soak a search; scripts/soak search
+		echo 1.1 >VERSION; scripts/soak a`)
+	if s := r.ran("a", "search/x", "search/x", "a"); len(slices.Compact(slices.Sorted(slices.Values(s)))) != 4 {
+		t.Errorf("seeds %v: each search and each version must have a new one", s)
+	}
+}
+
+func TestSoakRecordStaysShort(t *testing.T) {
+	r := newSoakRepo(t)
+	r.expect(0, `for seed in 1 2; do SEED=$seed scripts/soak 1h; done
+		echo exit 1 >build/a; for seed in 3 3 4; do ! SEED=$seed scripts/soak a; done
+		rm build/a; SEED=4 scripts/soak a
+		touch new.go; for seed in 5 6; do SEED=$seed scripts/soak b/1; done`)
+	const want = "a failed 3\na passed 4\nb/1 passed 2\nb/1 passed 6\nb/12 passed 2\n"
+	if got := r.expect(0, "grep -v '^#' scripts/soak-record | cut -d' ' -f2,3,5"); got != want {
+		t.Errorf("the record has\n%swant\n%s", got, want)
+	}
+}
+
 func TestSoakAfterFailure(t *testing.T) {
 	r := newSoakRepo(t)
 	out := r.expect(1, "echo 'echo broken; exit 1' >build/a; scripts/soak 1h")
@@ -116,10 +137,11 @@ func TestSoakAfterFailure(t *testing.T) {
 	}
 	r.expect(0, "grep -q broken build/soak/a/*.log")
 	// The failing job does not starve the others in short runs.
-	r.expect(0, "scripts/soak 0 || scripts/soak 0; scripts/soak 0")
-	second := fmt.Sprintf("SEED=%s scripts/soak a", r.ran("a", "b/1", "b/12")[0])
-	// A pass with another seed does not clear a failure.
-	r.expect(0, "rm build/a; scripts/soak a; "+second)
+	r.expect(0, "SEED=7 scripts/soak 0 || scripts/soak 0; scripts/soak 0")
+	r.ran("a", "b/1", "b/12")
+	// A pass with another seed does not clear a failure, nor does a later commit.
+	r.expect(0, "rm build/a; git commit -qam fix; SEED=8 scripts/soak a; SEED=7 scripts/soak a")
+	r.due("HEAD", "a failed; "+replay+"\n", "b/1 passed on", "b/12 passed on")
 	r.due("first", "a failed; "+replay+"\n")
 	r.expect(0, replay)
 	r.due("first")
