@@ -3,6 +3,7 @@ package netnstests
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -91,6 +92,23 @@ func (w *world) startClusterd(host string) {
 func (w *world) form(hosts ...string) (token string) {
 	w.Helper()
 	return w.formWith(lab.FormOptions{SpareJoins: 11 - len(hosts)}, hosts...)
+}
+
+// formServing makes the hosts a cluster that runs a file as generation 1. The first host owns every VIP, and no other
+// host has ever owned one.
+func (w *world) formServing(config string, hosts ...string) {
+	w.Helper()
+	w.formWith(lab.FormOptions{SpareJoins: 11 - len(hosts), Config: config}, hosts...)
+}
+
+// startServing is formServing for daemons that read their own files: it starts the others once the first owns addr.
+func (w *world) startServing(addr netip.Addr, start func(host string), hosts ...string) {
+	w.Helper()
+	start(hosts[0])
+	w.owned(15*time.Second, hosts[0], addr, hosts...)
+	for _, h := range hosts[1:] {
+		start(h)
+	}
 }
 
 func (w *world) formWith(o lab.FormOptions, hosts ...string) (token string) {

@@ -108,13 +108,16 @@ func newDesk(t *testing.T, page string, steps []manual.Step) *desk {
 	if !has("", "clusterctl init") {
 		for _, s := range []manual.Step{
 			{Host: "d1", Command: "clusterctl init --name d1 --address 192.168.2.210 --uses 2 && systemctl start clusterd"},
+			// As in formServing, d1 wins the first election alone.
+			{Host: "d1", Command: "clusterctl wait --for=quorum && clusterctl push keepalived.conf -m first --watch 0 && " +
+				"clusterctl wait --for=vip=192.168.2.240=d1"},
 			{Host: "d2", Command: "clusterctl join --name d2 --address 192.168.2.211 && systemctl start clusterd"},
 			{Host: "d3", Command: "clusterctl join --name d3 --address 192.168.2.212 && systemctl start clusterd"},
-			{Host: "d1", Command: "clusterctl push keepalived.conf -m first && clusterctl wait --for=healthy"},
+			{Host: "d1", Command: "clusterctl wait --for=healthy"},
 		} {
 			// A guest is slow: there a page gets what it needs, and no more.
 			if os.Getenv(guestEnv) != "" && (s.Host == "d3" && !has("d3", "") ||
-				strings.Contains(s.Command, " push ") && has("", "clusterctl push")) {
+				strings.Contains(s.Command, "clusterctl wait") && has("", "clusterctl push")) {
 				continue
 			}
 			d.must(s)

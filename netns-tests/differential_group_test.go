@@ -100,27 +100,11 @@ func newGroup(t *testing.T, c contender, s setup) *group {
 	g.serve()
 	conf := g.write("keepalived.conf", g.config())
 	if c.kind == kindCluster {
-		g.form(g.directors...)
-		g.ctl("d1", "push", conf, "-m", "first")
-		g.runs(1, g.directors...)
+		g.formServing(conf, g.directors...)
 	} else {
-		for _, d := range g.directors {
-			g.startDaemon(d)
-		}
+		g.startServing(g.vip, g.startDaemon, g.directors...)
 	}
-	g.eventually(30*time.Second, c.String()+": d1 owns the VIP", func() string {
-		time.Sleep(100 * time.Millisecond)
-		owners := g.owners(g.vip, g.directors...)
-		if len(owners) == 1 && owners[0] == "d1" {
-			return ""
-		}
-		if len(owners) == 1 && s.nopreempt { // a backup started first and would keep the VIP
-			g.link(owners[0], false)
-			time.Sleep(5 * time.Second)
-			g.link(owners[0], true)
-		}
-		return fmt.Sprint("owners: ", owners)
-	})
+	g.owned(30*time.Second, "d1", g.vip, g.directors...)
 	g.ownedSince = time.Now()
 	return g
 }

@@ -20,8 +20,7 @@ const (
 func newFastTrio(t *testing.T) *world {
 	directors := []string{"d1", "d2", "d3"}
 	w := newWorld(t, directors...)
-	w.form(directors...)
-	w.ctl("d1", "push", w.example("lvs-dr.conf"), "-m", "first")
+	w.formServing(w.example("lvs-dr.conf"), directors...)
 	w.owned(15*time.Second, "d1", vip, directors...)
 	w.steady(settleTime, "d1", vip, directors...)
 	return w

@@ -111,9 +111,7 @@ func (s *graySite) addFarm() {
 // startHealing forms the cluster, with more lines in its cluster block. It returns once each check has passed, because
 // a finding needs an earlier success.
 func (s *graySite) startHealing(lines string) {
-	s.form(s.directors...)
-	s.ctl("d1", "push", s.write("gray.conf", s.conf+"cluster {\n"+lines+"}\n"), "--watch", "0")
-	s.owned(30*time.Second, "d1", vip, s.directors...)
+	s.formServing(s.write("gray.conf", s.conf+"cluster {\n"+lines+"}\n"), s.directors...)
 	s.servedWithin(30*time.Second, time.Now())
 	s.eventually(45*time.Second, "each backup has probed the VIP", func() string {
 		if out := s.tryCtl("d1", "status", "-o", "json").out; strings.Count(out, `"result": "passed"`) < len(s.directors)-1 {

@@ -31,11 +31,7 @@ func TestLabWithKeepalived(t *testing.T) {
 	w := newWorld(t, "d1", "d2", "d3", "client")
 	directors := []string{"d1", "d2", "d3"}
 	conf := w.write("keepalived.conf", keepalivedConf)
-	for _, d := range directors {
-		w.keepalived(d, conf)
-		// Started together, d1 and d2 could time out together: their timers differ by only 23 ms.
-		w.owned(10*time.Second, "d1", vip, directors...)
-	}
+	w.startServing(vip, func(d string) { w.keepalived(d, conf) }, directors...)
 	w.steady(time.Second, "d1", vip, directors...)
 
 	if err := w.lab.Host("d1").Link(false); err != nil {

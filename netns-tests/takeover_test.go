@@ -56,8 +56,7 @@ func TestThreeDirectors(t *testing.T) {
 	for _, d := range directors {
 		w.web(d)
 	}
-	w.form(directors...)
-	w.ctl("d1", "push", w.example("lvs-dr.conf"), "-m", "first")
+	w.formServing(w.example("lvs-dr.conf"), directors...)
 	w.runs(1, directors...)
 	w.owned(15*time.Second, "d1", vip, directors...)
 	w.steady(2*time.Second, "d1", vip, directors...)

@@ -81,7 +81,14 @@ func openWorld(t testing.TB, o netns.Options, hosts ...string) *world {
 		t.Fatal(err)
 	}
 	w := &world{TB: t, lab: network, dir: dir, ctx: t.Context()}
-	t.Cleanup(func() { w.close() })
+	longestStall := testenv.WatchStalls()
+	t.Cleanup(func() {
+		stall := longestStall()
+		w.close()
+		if t.Failed() { // after the logs, where the runner's excerpt shows it
+			t.Logf("while this lab was open, %s", testenv.Stalled(stall))
+		}
+	})
 	for _, name := range hosts {
 		if _, err := network.AddHost(name, addresses[name]+"/24"); err != nil {
 			t.Fatal(err)

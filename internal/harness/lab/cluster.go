@@ -22,6 +22,10 @@ type FormOptions struct {
 	SpareJoins int
 	// Started, if set, is called when a director's daemon has started.
 	Started func(Director)
+	// Config, if set, is the path of the first generation. The first director runs it alone until it is master of every
+	// instance, and only then do the others join. A push to all directors would not guarantee the first owner, because
+	// a busy machine can start their timers further apart than their priorities do.
+	Config string
 }
 
 // Form runs clusterctl init on the first director and join on the others, starts them, and waits until
@@ -49,9 +53,30 @@ func Form(ctx context.Context, o FormOptions, directors ...Director) (token stri
 		if o.Started != nil {
 			o.Started(d)
 		}
+		if i == 0 && o.Config != "" {
+			if err := d.serveAlone(ctx, o.Config); err != nil {
+				return "", err
+			}
+		}
 		names = append(names, d.Name)
 	}
-	return made.Token, directors[0].WaitMembers(ctx, names...)
+	if err := directors[0].WaitMembers(ctx, names...); err != nil || o.Config == "" {
+		return made.Token, err
+	}
+	return made.Token, directors[0].WaitGeneration(ctx, 1, names...)
+}
+
+// serveAlone pushes the first generation to a cluster of one, and waits until the director has won its elections.
+func (d Director) serveAlone(ctx context.Context, config string) error {
+	if err := d.WaitMembers(ctx, d.Name); err != nil {
+		return err
+	}
+	if _, err := d.Ctl(ctx, "push", config, "-m", "first", "--watch", "0"); err != nil {
+		return err
+	}
+	return d.waitStatus(ctx, d.Name+" is master of every instance", func(st Status) bool {
+		return st.count([]string{d.Name}, NodeStatus.masterOfAll) == 1
+	})
 }
 
 // Join adds the director to a cluster and starts it.
@@ -91,7 +116,17 @@ type Status struct {
 type NodeStatus struct {
 	Name, State, Role string
 	Generation        int64
-	Instances         []struct{ Priority int }
+	Instances         []InstanceStatus
+}
+
+// InstanceStatus is one VRRP instance of a member.
+type InstanceStatus struct {
+	State    string
+	Priority int
+}
+
+func (n NodeStatus) masterOfAll() bool {
+	return len(n.Instances) > 0 && !slices.ContainsFunc(n.Instances, func(i InstanceStatus) bool { return i.State != "MASTER" })
 }
 
 // Status asks the director. A bad verdict is not an error.

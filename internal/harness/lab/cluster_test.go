@@ -35,6 +35,18 @@ const instance = `vrrp_instance VI_%[1]d {
 
 var directors = []string{"d1", "d2", "d3"}
 
+// The first director is the first owner even if its priority is the lowest, so no timing can make another one win.
+func TestFirstDirectorWinsAlone(t *testing.T) {
+	testenv.Heavy(t)
+	s := newSite(t, "d1", "d2", "d3", "c1")
+	conf := strings.Replace(fmt.Sprintf(instance, 51, vip), "@d1 priority 150", "@d1 priority 1\n nopreempt", 1)
+	o := lab.FormOptions{Config: s.write("keepalived.conf", conf)}
+	_, err := lab.Form(t.Context(), o, s.director("d1"), s.director("d2"), s.director("d3"))
+	s.must(err)
+	s.ownedBy(vip, "d1")
+	s.servedBy("c1", vip, "d1")
+}
+
 // newCluster returns three directors, of which d1 serves the VIP, and two other hosts.
 func newCluster(t *testing.T) *site {
 	t.Helper()

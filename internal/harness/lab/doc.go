@@ -5,8 +5,7 @@
 // A test binary calls [Main], which builds the programs and enters private namespaces. Then:
 //
 //	d1 := lab.NewDirector(host, programs, dir)
-//	_, err := lab.Form(ctx, lab.FormOptions{}, d1, d2, d3)   // clusterctl init and join
-//	_, err = d1.Ctl(ctx, "push", file)
+//	_, err := lab.Form(ctx, lab.FormOptions{Config: file}, d1, d2, d3) // init, push and join; d1 owns the VIPs
 //
 //	stop, err := lab.Serve(rs1, lab.TCP, 80)                 // answers with its host's name
 //	client := lab.Client{Host: c1, To: vip80}

@@ -22,6 +22,11 @@ func WatchStalls() (stop func() time.Duration) {
 	return watchStalls(time.Sleep)
 }
 
+// Stalled describes the result of WatchStalls, for the message of a failure.
+func Stalled(longest time.Duration) string {
+	return "the machine stalled for at most " + longest.Round(time.Millisecond).String()
+}
+
 func watchStalls(sleep func(time.Duration)) func() time.Duration {
 	done, result := make(chan struct{}), make(chan time.Duration)
 	last := time.Now()
@@ -82,6 +87,6 @@ func measureWith(t testing.TB, watch func() func() time.Duration, margin time.Du
 		stall, err = once()
 	}
 	if err != nil {
-		t.Errorf("%v\n(the machine stalled for at most %v)", err, stall)
+		t.Errorf("%v\n(%s)", err, Stalled(stall))
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"quorate/internal/harness/testenv"
 )
 
 const (
@@ -43,7 +45,7 @@ func report(w io.Writer, results []*result, phases []phase, strict bool) bool {
 		if len(r.failed) == 0 {
 			failed++
 		}
-		names = append(names, "FAIL\t"+r.job.String())
+		names = append(names, fmt.Sprintf("FAIL\t%v\t(%s)", r.job, testenv.Stalled(r.stall)))
 		details = append(details, r.explain()...)
 	}
 	section(w, "seconds     CPU  budget  package (scripts/budget)", packageTimes(results))

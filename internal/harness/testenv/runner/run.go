@@ -84,6 +84,7 @@ type result struct {
 	job
 	err       error // why the command failed
 	wall, cpu time.Duration
+	stall     time.Duration // the machine's longest, while the command ran
 
 	log     []string        // every line of output
 	ran     map[string]bool // by test or subtest; false if it is left to another tier
@@ -103,10 +104,11 @@ type failure struct {
 
 // execute runs a command and reads its output, which is that of go test -json or plain text.
 func execute(j job, cmd *exec.Cmd) *result {
-	began := time.Now()
+	began, longestStall := time.Now(), testenv.WatchStalls()
 	out, err := cmd.CombinedOutput()
+	stall := longestStall()
 	r := parse(out)
-	r.job, r.err, r.wall = j, err, time.Since(began)
+	r.job, r.err, r.wall, r.stall = j, err, time.Since(began), stall
 	if s := cmd.ProcessState; s != nil {
 		r.cpu = s.UserTime() + s.SystemTime()
 	}
