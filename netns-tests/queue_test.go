@@ -48,6 +48,7 @@ var seconds = map[string]time.Duration{
 	"TestSyncBeforePlannedMove/form": 1000, "TestSyncOfExistingTable/form": 1000, "TestSyncOfTrio/form": 1000,
 	"TestSyncOfLargeTableRestarts/form": 1000, "TestSyncInMixedPairWithLastRelease/form": 1000,
 	"TestSyncIsMeasured/form": 1000, "TestSyncIsSelective/form": 1000, "TestSyncInMixedPair/form": 1000,
+	"TestSyncInMixedPairWithFourthRelease/form": 1000,
 
 	"TestPushesSurviveKills": 150, "TestLossAndLoad": 100, "TestOneMessageForAll": 95, "TestVerdict": 90,
 	"TestPushesHurtNobody": 80, "TestBadPushes": 80, "TestDamagedStateFile": 70, "TestCutOffOwner": 70,

@@ -29,6 +29,7 @@ const (
 	secondRelease = "c5548a8c" // it gives VIPs a lifetime, and has no bgp block
 	thirdRelease  = "25d85773"
 	fourthRelease = "fa8ea598" // the first with variables and built-in checks
+	lastRelease   = "e3c885d8" // 0.10.0
 )
 
 // Each commit must be built first, so the one that is no release is left to the soak.
@@ -36,7 +37,7 @@ var withOlderRules = flag.Bool("older-rules", false, "also upgrade from the last
 
 // rollingFrom returns the commits that can be upgraded while they serve.
 func rollingFrom() []string {
-	commits := []string{secondRelease, thirdRelease, fourthRelease}
+	commits := []string{secondRelease, thirdRelease, fourthRelease, lastRelease}
 	if *withOlderRules {
 		return append(commits, olderRules)
 	}
@@ -63,6 +64,9 @@ func buildReleases(dir string) {
 		commits = append(commits, rollingFrom()...)
 	}
 	if selected("TestSyncInMixedPairWithLastRelease") {
+		commits = append(commits, lastRelease)
+	}
+	if selected("TestSyncInMixedPairWithFourthRelease") {
 		commits = append(commits, fourthRelease)
 	}
 	if selected("TestSyncInMixedPair") {
@@ -116,7 +120,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 		t.Run(release, func(t *testing.T) { upgradeFrom(t, release) })
 	}
 	t.Run("join", secondReleaseJoins)
-	for _, release := range []string{thirdRelease, fourthRelease} {
+	for _, release := range []string{thirdRelease, fourthRelease, lastRelease} {
 		t.Run("leases-"+release, func(t *testing.T) { upgradeWithLeases(t, release) })
 	}
 	t.Run("alert", upgradeWithOpenAlert)
@@ -217,8 +221,12 @@ func upgradeFrom(t *testing.T, release string) {
 	}
 	w.formWith(lab.FormOptions{DefaultPolicy: true}, directors...)
 	conf := w.example("lvs-dr.conf")
-	if release == fourthRelease {
+	hasSchema7 := release == fourthRelease || release == lastRelease
+	if hasSchema7 {
 		conf = w.withBuiltInCheck(conf)
+	}
+	if release == lastRelease { // store schema version 9
+		conf = w.write("healing.conf", string(readFile(t, conf))+"cluster {\n heal on\n}\n")
 	}
 	w.ctl("d1", "push", conf)
 	w.owned(15*time.Second, "d1", vip, directors...)
@@ -261,7 +269,7 @@ func upgradeFrom(t *testing.T, release string) {
 		variable += host
 	}
 	for _, h := range []string{"d3", "d2", "d1"} {
-		if release == fourthRelease {
+		if hasSchema7 {
 			swapVariable(oldCtl, h)
 		}
 		w.install(h, os.Getenv(binEnv))
@@ -276,7 +284,7 @@ func upgradeFrom(t *testing.T, release string) {
 			push(oldCtl, "d1")
 			push(w.director(h).Clusterctl, h)
 		}
-		if release == fourthRelease {
+		if hasSchema7 {
 			swapVariable(w.director(h).Clusterctl, h)
 			swapVariable(oldCtl, "d1")
 		}

@@ -99,7 +99,9 @@ func TestSyncOfTrio(t *testing.T) {
 // Connections survive moves in both directions between an earlier release and this one, and the upgrade.
 func TestSyncInMixedPair(t *testing.T) { syncInMixedPair(t, thirdRelease) }
 
-func TestSyncInMixedPairWithLastRelease(t *testing.T) { syncInMixedPair(t, fourthRelease) }
+func TestSyncInMixedPairWithFourthRelease(t *testing.T) { syncInMixedPair(t, fourthRelease) }
+
+func TestSyncInMixedPairWithLastRelease(t *testing.T) { syncInMixedPair(t, lastRelease) }
 
 func syncInMixedPair(t *testing.T, release string) {
 	needReleases(t)

@@ -24,8 +24,8 @@ type Archive struct {
 	dir     string
 }
 
-// olderSchemas has the store schema version of the archives that predate version 7.
-var olderSchemas = map[string]int{"c5548a8c": 5, "d3a4be17": 6, "25d85773": 6}
+// olderSchemas has the store schema version of the archives that predate version 9.
+var olderSchemas = map[string]int{"c5548a8c": 5, "d3a4be17": 6, "25d85773": 6, "fa8ea598": 7}
 
 // Each runs a subtest for every archive.
 func Each(t *testing.T, test func(*testing.T, Archive)) { each(t, 0, test) }
@@ -36,6 +36,9 @@ func EachSchema6(t *testing.T, test func(*testing.T, Archive)) { each(t, 6, test
 // EachSchema7 is like Each, but leaves out the archives before fa8ea598.
 func EachSchema7(t *testing.T, test func(*testing.T, Archive)) { each(t, 7, test) }
 
+// EachSchema9 is like Each, but leaves out the archives before 0.10.0.
+func EachSchema9(t *testing.T, test func(*testing.T, Archive)) { each(t, 9, test) }
+
 func each(t *testing.T, minSchema int, test func(*testing.T, Archive)) {
 	entries, err := archives.ReadDir("testdata")
 	if err != nil {
@@ -43,7 +46,7 @@ func each(t *testing.T, minSchema int, test func(*testing.T, Archive)) {
 	}
 	for _, e := range entries {
 		commit := strings.TrimSuffix(e.Name(), ".tar.gz")
-		schema := cmp.Or(olderSchemas[commit], 7)
+		schema := cmp.Or(olderSchemas[commit], 9)
 		a := Archive{Schema6: schema >= 6, Schema7: schema >= 7}
 		if schema < minSchema {
 			continue

@@ -22,6 +22,8 @@
 //	d4            the state directory of a member that has replaced clusterd under the name keepalived
 //	unfinished    d4's converting.json after its first "join --convert" had failed
 //
+// In the archives that [EachSchema9] selects, d4 also has keepalived-file.json.
+//
 // Tests that need a reader's unexported names are beside that reader, in released_test.go. The others
 // are here. To run all of them:
 //
