@@ -63,6 +63,7 @@ var seconds = map[string]time.Duration{
 	"TestPlannedMovesAvoidFailedOwner": 110, "TestFaultsOutlastUpgrade": 80, "TestNoPreemptionWithoutListener": 55,
 	"TestHealingReturnsVIP": 100, "TestDeliveryIsRepaired": 80, "TestFirewallOnBackup": 100,
 	"TestMisdeliveredVIP":               60,
+	"TestGrayFailures/lvs-2-forwarding": 100,
 	"TestManual/docs-directors.md-pair": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
 	"TestCombinations/pair-lvs-dual-raft": 75,

@@ -65,8 +65,14 @@ var rules = []rule{
 
 	{"ipvs/kernel", testenv.Kernel, shared, false},
 	{"internal/harness/lab", testenv.Kernel, shared, false},
-	{"checker/probe/...", testenv.Kernel, exclusive, false},
-	{"node/host/...", testenv.Kernel, exclusive, false},
+	{"checker/probe", testenv.Kernel, exclusive, false},
+	{"node/host", testenv.Kernel, exclusive, false},
+	{"node/host/internal/vrrpworker", testenv.Kernel, exclusive, false},
+	{"node/host/notify", testenv.Kernel, exclusive, false},
+	{"node/host/numbers", testenv.Kernel, exclusive, false},
+	{"node/host/supervisor", testenv.Kernel, exclusive, false},
+	{"checker/probe/...", testenv.Kernel, shared, false},
+	{"node/host/...", testenv.Kernel, shared, false},
 }
 
 // allTiers are the tiers of make test-all.

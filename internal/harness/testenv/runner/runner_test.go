@@ -19,6 +19,7 @@ func TestPlan(t *testing.T) {
 		{path: "config/internal/syntax", concurrent: true, defers: true},
 		{path: "configure"},
 		{path: "cluster/raftstore", concurrent: true},
+		{path: "node/host", concurrent: true},
 		{path: "node/host/internal/fence", concurrent: true},
 		{path: "netns-tests", concurrent: true, defers: true},
 	}, map[string]time.Duration{"netns-tests": time.Hour})
@@ -30,7 +31,8 @@ func TestPlan(t *testing.T) {
 		{path: "agent/internal/peers", tier: testenv.Cluster, race: true, skip: "^TestFlood$", budget: defaultBudget},
 		{path: "config/internal/syntax", tier: testenv.Cluster, budget: defaultBudget},
 		{path: "cluster/raftstore", tier: testenv.Cluster, lane: wide, race: true, budget: defaultBudget},
-		{path: "node/host/internal/fence", tier: testenv.Kernel, lane: exclusive, race: true, budget: defaultBudget},
+		{path: "node/host", tier: testenv.Kernel, lane: exclusive, race: true, budget: defaultBudget},
+		{path: "node/host/internal/fence", tier: testenv.Kernel, race: true, budget: defaultBudget},
 	}
 	if !slices.Equal(jobs, want) {
 		t.Errorf("got  %#v\nwant %#v", jobs, want)
