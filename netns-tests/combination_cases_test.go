@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"quorate/internal/harness/testenv"
 )
 
 // A trait is one value of one property of a site. The empty trait is the absence of an optional feature.
@@ -156,6 +158,7 @@ func withAllActions(sites, all []combination) []combination {
 
 // The generated sites contain every valid pair of traits, and every action with every trait that allows it.
 func TestCombinationsCoverAllPairs(t *testing.T) {
+	testenv.Heavy(t)
 	type meeting struct {
 		pair   traitPair
 		action string

@@ -63,7 +63,7 @@ var seconds = map[string]time.Duration{
 	"TestPlannedMovesAvoidFailedOwner": 110, "TestFaultsOutlastUpgrade": 80, "TestNoPreemptionWithoutListener": 55,
 	"TestHealingReturnsVIP": 100, "TestDeliveryIsRepaired": 80, "TestFirewallOnBackup": 100,
 	"TestMisdeliveredVIP":               60,
-	"TestGrayFailures/lvs-2-forwarding": 100,
+	"TestGrayFailures/lvs-2-forwarding": 50,
 	"TestManual/docs-directors.md-pair": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
 	"TestCombinations/pair-lvs-dual-raft": 75,
@@ -76,6 +76,7 @@ var seconds = map[string]time.Duration{
 	"TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,
 	"TestManualWithIPVS/docs-load-balancing.md-dr": 45, "TestManualWithIPVS/docs-load-balancing.md-sync": 40,
 	"TestDifferentialOnIPVS/ipvs/power-loss/450ms": 40, "TestConnectionsSurvive": 35,
+	"TestSourceNAT": 50, "TestReloadOnMembers": 50,
 	// It takes 50 s, but counts lost connections, and should start after the labs in namespaces.
 	"TestPlannedMoves": 26,
 }

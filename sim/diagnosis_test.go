@@ -333,6 +333,7 @@ func newSchedule(t *testing.T, seed uint64) *schedule {
 
 // TestDiagnosis compares what status and why say with the faults that were injected.
 func TestDiagnosis(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	first, n := uint64(1), uint64(300)
 	if *scheduleSeed != 0 {
@@ -435,6 +436,7 @@ func decisions(name string, reports []health.Report, ev *api.Events, now time.Ti
 
 // With every message replaced by noise, keys, rollback flags, buttons, alerts and causes stay the same.
 func TestDiagnosisIgnoresText(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	for seed := range uint64(60) {
 		c := newSchedule(t, seed+1)

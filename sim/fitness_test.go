@@ -3,6 +3,8 @@ package sim
 import (
 	"strings"
 	"testing"
+
+	"quorate/internal/harness/testenv"
 )
 
 // twoArmedConf has the real servers behind eth1, with the default delay_loop. The one on eth0 is the reference
@@ -50,6 +52,7 @@ virtual_server 10.0.0.100 81 {
 
 // A VIP moves voluntarily only to a director that serves as well, and nothing delays the takeover from one that fails.
 func TestFitness(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	const (
 		noSync = "cut d1>* proto=raft;crash d1;run 5s;start d1;"
@@ -106,6 +109,7 @@ func TestFitness(t *testing.T) {
 
 // With short adverts, the owner's answer from before its check recovered must not let an unfit backup preempt.
 func TestCheckRecoversOnBoth(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	conf := strings.NewReplacer("virtual_router_id", "version 3\n advert_int 0.1\n virtual_router_id",
 		"weight -80", "interval 0.02\n weight -80").Replace(twoArmedConf)

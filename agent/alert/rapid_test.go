@@ -11,11 +11,13 @@ import (
 	"pgregory.net/rapid"
 
 	"quorate/api/health"
+	"quorate/internal/harness/testenv"
 )
 
 // Whatever happens, in the end people know how things are. While one director leads, nothing is
 // told twice, and a cluster where everything flaps does not send hundreds of messages.
 func TestNothingIsLostOrTwice(t *testing.T) {
+	testenv.Heavy(t)
 	rapid.Check(t, func(t *rapid.T) {
 		steady := rapid.Bool().Draw(t, "one director leads")
 		known := map[string]string{} // by key: what the last message said

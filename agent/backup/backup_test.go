@@ -8,6 +8,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/harness/testenv"
 )
 
 func sealed(t *testing.T, b *Backup) []byte {
@@ -25,6 +26,7 @@ func sealed(t *testing.T, b *Backup) []byte {
 // What was saved is read again, and nothing of a file that is not whole: wherever it was cut or
 // changed.
 func TestOpen(t *testing.T) {
+	testenv.Heavy(t)
 	noise := make([]byte, 200<<10) // three of age's chunks
 	_, _ = rand.Read(noise)
 	b := &Backup{Head: Head{By: "d1", Rev: 7},
@@ -60,6 +62,7 @@ func TestOpen(t *testing.T) {
 
 // A stream that ends too early makes no backup, and one of a newer program is not guessed at.
 func TestSealRefuses(t *testing.T) {
+	testenv.Heavy(t)
 	var lines bytes.Buffer
 	b := &Backup{KVs: []cluster.KV{{Key: "/a"}, {Key: "/b"}}}
 	if err := b.Write(&lines); err != nil {

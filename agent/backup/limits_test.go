@@ -9,10 +9,12 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"quorate/cluster"
+	"quorate/internal/harness/testenv"
 )
 
 // A small file can ask for much memory, through compression or through its scrypt parameter.
 func TestOpenLimits(t *testing.T) {
+	testenv.Heavy(t)
 	to, err := age.NewScryptRecipient("pass")
 	if err != nil {
 		t.Fatal(err)
@@ -42,6 +44,7 @@ func TestOpenLimits(t *testing.T) {
 
 // The limit on one key does not apply to all of them together.
 func TestLargeBackupIsRead(t *testing.T) {
+	testenv.Heavy(t)
 	b, value := &Backup{}, make([]byte, 13<<20)
 	for _, key := range []string{"/a", "/b", "/c", "/d"} {
 		b.KVs = append(b.KVs, cluster.KV{Key: key, Value: value})

@@ -10,11 +10,13 @@ import (
 
 	"quorate/cluster/flows"
 	"quorate/internal/harness/compat/stored"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs/connsync"
 )
 
 // The file is dated at the start of the virtual clock, and has timeouts of 300 to 600 seconds.
 func TestReleasedTemplates(t *testing.T) {
+	testenv.Heavy(t)
 	stored.Each(t, func(t *testing.T, a stored.Archive) {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(time.Minute)

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"quorate/internal/harness/compat/stored"
+	"quorate/internal/harness/testenv"
 )
 
 func TestReleasedIdentity(t *testing.T) {
+	testenv.Heavy(t)
 	stored.Each(t, func(t *testing.T, a stored.Archive) {
 		for _, name := range []string{"d1", "d2"} {
 			id, err := LoadIdentity(a.Path(name))

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"quorate/internal/harness/compat/stored"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 )
 
 func TestReleasedJournals(t *testing.T) {
+	testenv.Heavy(t)
 	stored.Each(t, func(t *testing.T, a stored.Archive) {
 		j := New("d1", func() time.Time { return time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC) })
 		j.clock.uptime = func() time.Duration { return time.Hour }

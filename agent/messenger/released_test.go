@@ -9,10 +9,12 @@ import (
 	"quorate/agent/alert"
 	"quorate/config"
 	"quorate/internal/harness/compat/stored"
+	"quorate/internal/harness/testenv"
 )
 
 // The record of sent notifications loads whole, and still names the receiver that lacks an alert.
 func TestReleasedAlerts(t *testing.T) {
+	testenv.Heavy(t)
 	stored.Each(t, func(t *testing.T, a stored.Archive) {
 		text := a.Read(t, "d1/alerts.json")
 		m := New(Config{Dir: a.Path("d1"), Log: slog.New(slog.NewTextHandler(t.Output(), nil))})

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"quorate/internal/harness/compat/stored"
+	"quorate/internal/harness/testenv"
 )
 
 func TestReleasedRefusals(t *testing.T) {
+	testenv.Heavy(t)
 	stored.Each(t, func(t *testing.T, a stored.Archive) {
 		var r refusals
 		r.open(a.Path("d1"), slog.New(slog.NewTextHandler(t.Output(), nil)))

@@ -7,6 +7,7 @@ import (
 
 	"quorate/api/apitest"
 	"quorate/api/health"
+	"quorate/internal/harness/testenv"
 )
 
 // large is a cluster of many instances, of which some have moved lately.
@@ -40,6 +41,7 @@ func large(t testing.TB, instances, moved int) Input {
 // TestLarge: thousands of addresses are one screen, those that moved last first. BenchmarkLarge says how
 // long it takes.
 func TestLarge(t *testing.T) {
+	testenv.Heavy(t)
 	p := New(large(t, 2000, 5000))
 	if len(p.Addresses) != MaxAddresses || p.MoreAddresses != 2000-MaxAddresses ||
 		p.Addresses[0].Instance != "VI_0" {

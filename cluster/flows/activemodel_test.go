@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs/connsync"
 )
 
@@ -38,6 +39,7 @@ type activeModel struct {
 // TestActiveModel: once a connection is in the table, it keeps its server and stays open until the
 // client closes it. Then it stays closed until the client reuses the port. All kernels agree in the end.
 func TestActiveModel(t *testing.T) {
+	testenv.Heavy(t)
 	first, last := uint64(1), *seeds
 	if round, err := strconv.ParseUint(os.Getenv("QUORATE_SOAK"), 10, 32); err == nil {
 		first, last = 1000*round, 1000*round+1000

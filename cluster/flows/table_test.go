@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/harness/testenv"
 	"quorate/ipvs/connsync"
 )
 
@@ -54,6 +55,7 @@ func heap() uint64 {
 
 // TestMemory: a connection takes at most 100 bytes.
 func TestMemory(t *testing.T) {
+	testenv.Heavy(t)
 	for _, to := range []netip.Addr{vip, vip6} {
 		for _, n := range []int{100_000, 200_000} { // before and after the index has grown
 			before := heap()

@@ -60,6 +60,7 @@ func withServices(t testing.TB, n int) (run func(line string)) {
 
 // Every further parse of a file, and every map or string per line, shows in the allocations.
 func TestLargeFileAllocations(t *testing.T) {
+	testenv.Heavy(t)
 	const n = 500
 	run := withServices(t, n)
 	run("check old.conf") // builds the keyword tables

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"quorate/internal/harness/compat/stored"
+	"quorate/internal/harness/testenv"
 	"quorate/internal/program/dropin"
 )
 
 // A converted director whose unit still has -f starts as a member. With another file it is standalone.
 func TestReleasedConversion(t *testing.T) {
+	testenv.Heavy(t)
 	stored.EachSchema6(t, func(t *testing.T, a stored.Archive) {
 		for file, member := range map[string]bool{"/run/lab/1.conf": true, "/run/lab/2.conf": false} {
 			var s settings
@@ -25,6 +27,7 @@ func TestReleasedConversion(t *testing.T) {
 // A member that has replaced the package's keepalived owns no VIPs without that process, and the next
 // keepalived with that PID file leaves the configuration to the member.
 func TestReleasedFollowsKeepalived(t *testing.T) {
+	testenv.Heavy(t)
 	t.Setenv("QUORATE_KEEPALIVED", dropin.DefaultID)
 	stored.EachSchema7(t, func(t *testing.T, a stored.Archive) {
 		var s settings

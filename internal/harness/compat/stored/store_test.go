@@ -27,6 +27,7 @@ import (
 	"quorate/cluster/raftstore"
 	"quorate/cluster/replica"
 	"quorate/config"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 )
 
@@ -161,6 +162,7 @@ func TestReleasedLeases(t *testing.T) {
 }
 
 func TestReleasedBackup(t *testing.T) {
+	testenv.Heavy(t)
 	Each(t, func(t *testing.T, a Archive) {
 		b, err := backup.Open(bytes.NewReader(a.Read(t, "backup.age")), strings.TrimSpace(string(a.Read(t, "passphrase"))))
 		must(t, err)
