@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"net/http"
+	"sync"
 	"time"
 
 	"quorate/agent/fleet"
@@ -41,12 +42,13 @@ func (s *Service) HandleLocalDebug(r *http.Request) (any, error) {
 }
 
 // debugData asks the checker worker, which runs as root. If it does not answer, this process
-// collects what its own privileges allow.
+// collects what its own privileges allow. Both fit into debugTimeout, after which a caller gives up.
 func (s *Service) debugData(ctx context.Context, since time.Duration) (all []evidence.Piece, err error) {
 	ctx, cancel := context.WithTimeout(ctx, debugTimeout)
 	defer cancel()
 	stacks := []evidence.Piece{{Name: "stacks/cluster.txt", About: "goroutine dump",
 		Lines: evidence.Stacks()}}
+	own := sync.OnceValue(func() []evidence.Piece { return evidence.Host(ctx, evidence.ScrubberOf(s.Self.Gens), since) })
 	for _, name := range []string{"vrrp", "checker"} {
 		p := evidence.Piece{Name: "stacks/" + name + ".txt", About: "goroutine dump"}
 		brief, cancel := context.WithTimeout(ctx, stacksTimeout)
@@ -54,10 +56,13 @@ func (s *Service) debugData(ctx context.Context, since time.Duration) (all []evi
 			p.Missing = err.Error()
 		}
 		cancel()
+		if p.Missing != "" && name == workers.Checker { // waiting for it may use up all the time
+			go own()
+		}
 		stacks = append(stacks, p)
 	}
 	if err := s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Evidence: since}, &all); err != nil {
-		all = evidence.Host(context.WithoutCancel(ctx), evidence.ScrubberOf(s.Self.Gens), since)
+		all = own()
 	}
 	return append(all, stacks...), nil
 }

@@ -23,6 +23,12 @@ import (
 const Limit = 10 * time.Second
 
 const (
+	// walkLimit bounds a walk through /proc, which is slow on a busy host, or on one with many interfaces or processes.
+	walkLimit = Limit / 4
+	outOfTime = "truncated at the time limit"
+)
+
+const (
 	maxPiece = 300 << 10 // bytes of one text
 	maxLog   = 1 << 20
 	maxAll   = 5 << 19 // what directors send each other is bounded
@@ -95,13 +101,15 @@ func Host(ctx context.Context, clean *Scrubber, since time.Duration) (out []Piec
 		text, err := read(f.paths)
 		add(Piece{Name: f.name, About: f.about, Missing: err}, text, maxPiece, false)
 	}
-	add(Piece{Name: "kernel/sysctls.txt", About: "network settings, excluding secrets"}, sysctls(),
+	text, err := sysctls(ctx)
+	add(Piece{Name: "kernel/sysctls.txt", About: "network settings, excluding secrets", Missing: err}, text,
 		maxPiece, false)
-	text, err := connections(ctx)
+	text, err = connections(ctx)
 	add(Piece{Name: "kernel/connections.txt",
 		About: "connections through IPVS, counted by service, real server and state", Missing: err},
 		text, maxPiece, false)
-	add(Piece{Name: "processes.txt", About: "state and privileges of the clusterd processes"}, processes(),
+	text, err = processes(ctx)
+	add(Piece{Name: "processes.txt", About: "state and privileges of the clusterd processes", Missing: err}, text,
 		maxPiece, false)
 	for _, c := range commands {
 		text, about, err := run(ctx, c.argvs, since)
@@ -167,7 +175,9 @@ func read(paths []string) (text, missing string) {
 }
 
 // sysctls are those of the network. Some are keys.
-func sysctls() string {
+func sysctls(ctx context.Context) (text, missing string) {
+	ctx, cancel := context.WithTimeout(ctx, walkLimit)
+	defer cancel()
 	var b strings.Builder
 	for _, root := range []string{"/proc/sys/net/ipv4", "/proc/sys/net/ipv6", "/proc/sys/net/netfilter",
 		"/proc/sys/net/core"} {
@@ -179,10 +189,13 @@ func sysctls() string {
 				fmt.Fprintf(&b, "%s = %s\n", strings.TrimPrefix(path, "/proc/sys/"),
 					strings.ReplaceAll(strings.TrimSpace(string(v)), "\n", " "))
 			}
-			return nil
+			return ctx.Err()
 		})
+		if ctx.Err() != nil {
+			return b.String(), outOfTime
+		}
 	}
-	return b.String()
+	return b.String(), ""
 }
 
 // connections counts them: who the clients are is nobody's business.
@@ -204,10 +217,15 @@ func connections(ctx context.Context) (text, missing string) {
 }
 
 // processes shows those of clusterd, but neither their environment nor their arguments.
-func processes() string {
+func processes(ctx context.Context) (text, missing string) {
+	ctx, cancel := context.WithTimeout(ctx, walkLimit)
+	defer cancel()
 	var b strings.Builder
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
 	for _, dir := range dirs {
+		if ctx.Err() != nil {
+			return b.String(), outOfTime
+		}
 		name, _ := os.ReadFile(dir + "/comm")
 		if !strings.HasPrefix(string(name), "clusterd") {
 			continue
@@ -224,7 +242,7 @@ func processes() string {
 			fmt.Fprintf(&b, "thread %s waits in %s\n%s", filepath.Base(t), wait, stack)
 		}
 	}
-	return b.String()
+	return b.String(), ""
 }
 
 // Stacks is what every goroutine of this process does, a line for each line.

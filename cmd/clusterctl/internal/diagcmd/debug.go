@@ -263,6 +263,9 @@ func (d collector) localHost(ctx context.Context, here, self string, clean *evid
 		return append(files, support.File{Name: here + "/stacks", Missing: "clusterd does not answer"})
 	}
 	for _, f := range d.remoteHost(ctx, self, time.Second) {
+		if f.Name == self { // the request failed
+			f.Name += "/stacks"
+		}
 		if strings.Contains(f.Name, "/stacks") {
 			files = append(files, f)
 		}
