@@ -17,6 +17,7 @@ import (
 	"quorate/agent/internal/monitor"
 	"quorate/agent/internal/workers"
 	"quorate/cluster"
+	"quorate/internal/base/ownaddr"
 	"quorate/internal/base/procs"
 	"quorate/internal/base/pulse"
 	"quorate/node/host"
@@ -43,6 +44,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
+	ownaddr.SetVIPs(s.self.IsVIP)
 	s.follower.Load()
 	s.overrides.Load()
 	id := s.self.ID()

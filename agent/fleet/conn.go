@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/agent/internal/mss"
+	"quorate/internal/base/ownaddr"
 )
 
 // deadAfter is for how long a connection may get no answer to what was sent. A host that has lost
@@ -21,7 +22,10 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: deadAfter, Interval: dea
 
 // Dialer is for connections to the port of a member.
 func Dialer(timeout time.Duration) *net.Dialer {
-	return &net.Dialer{Timeout: timeout, KeepAliveConfig: keepAlive, Control: tune}
+	return &net.Dialer{Timeout: timeout, KeepAliveConfig: keepAlive,
+		Control: func(network, address string, c syscall.RawConn) error {
+			return errors.Join(tune(network, address, c), ownaddr.AvoidVIPs(network, address, c))
+		}}
 }
 
 // Listen opens the port of this member.

@@ -19,6 +19,7 @@ import (
 	"quorate/agent/alert"
 	"quorate/agent/internal/mss"
 	"quorate/config"
+	"quorate/internal/base/ownaddr"
 	"quorate/internal/base/userfile"
 	"quorate/node/host/notify"
 )
@@ -129,8 +130,8 @@ func client(req *http.Request, p *notify.Policy) (*http.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer := &net.Dialer{Timeout: patience, Control: func(_, address string, c syscall.RawConn) error {
-		if err := mss.Limit(c); err != nil || named || proxy != nil {
+	dialer := &net.Dialer{Timeout: patience, Control: func(network, address string, c syscall.RawConn) error {
+		if err := errors.Join(mss.Limit(c), ownaddr.AvoidVIPs(network, address, c)); err != nil || named || proxy != nil {
 			return err
 		}
 		a, err := netip.ParseAddrPort(address)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"quorate/internal/base/ownaddr"
 )
 
 // Access is how a cluster's members reach their etcd, and the secret that seals what they keep
@@ -109,12 +112,25 @@ func (a *Access) dial(ctx context.Context) (*clientv3.Client, error) {
 		opts ...grpc.CallOption) error { // fail with what keeps it from connecting
 		return ask(ctx, method, req, reply, cc, append(opts, grpc.WaitForReady(false))...)
 	}
+	options := []grpc.DialOption{grpc.WithChainUnaryInterceptor(unary), grpc.WithDisableServiceConfig(),
+		grpc.WithDefaultServiceConfig(oneConnection),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: again, MinConnectTimeout: requestTime})}
+	if !slices.ContainsFunc(a.Endpoints, needsDefaultDialer) {
+		options = append(options, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			return ownaddr.Dialer(0).DialContext(ctx, "tcp", address)
+		}))
+	}
 	return clientv3.New(clientv3.Config{Endpoints: a.Endpoints, TLS: t, Username: a.User,
 		Password: a.Password, Context: ctx, Logger: zap.NewNop(), DialTimeout: requestTime,
-		DialKeepAliveTime: 20 * time.Second, DialKeepAliveTimeout: 2 * attemptTime,
-		DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(unary), grpc.WithDisableServiceConfig(),
-			grpc.WithDefaultServiceConfig(oneConnection),
-			grpc.WithConnectParams(grpc.ConnectParams{Backoff: again, MinConnectTimeout: requestTime})}})
+		DialKeepAliveTime: 20 * time.Second, DialKeepAliveTimeout: 2 * attemptTime, DialOptions: options})
+}
+
+// needsDefaultDialer reports whether an endpoint is a Unix socket, or is reached through the environment's HTTPS_PROXY.
+// gRPC supports those only with its own dialer.
+func needsDefaultDialer(endpoint string) bool {
+	host := strings.TrimPrefix(strings.TrimPrefix(endpoint, "https://"), "http://")
+	proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: host}})
+	return proxy != nil || strings.HasPrefix(endpoint, "unix")
 }
 
 func timedOut(err error) bool {

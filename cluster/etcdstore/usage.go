@@ -15,6 +15,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"quorate/internal/base/ownaddr"
 )
 
 // usage is how much of its space quota an etcd member uses, in bytes.
@@ -120,7 +122,8 @@ func (r *usageReader) scrape(ctx context.Context, endpoint string) (usage, error
 		return usage{}, err
 	}
 	// A transport follows no redirects. Without keep-alive, a director keeps only one connection to etcd.
-	resp, err := (&http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true}).RoundTrip(req)
+	transport := http.Transport{DialContext: ownaddr.Dialer(0).DialContext, TLSClientConfig: tlsConfig, DisableKeepAlives: true}
+	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return usage{}, fmt.Errorf("%s: %w", req.URL, err)
 	}

@@ -18,6 +18,7 @@ import (
 	"quorate/agent/storage"
 	"quorate/agent/webhook"
 	"quorate/config"
+	"quorate/internal/base/ownaddr"
 	"quorate/internal/base/userfile"
 	"quorate/internal/rules/certexpiry"
 )
@@ -85,7 +86,7 @@ func etcdCertificates(ctx context.Context, endpoint *url.URL, a *storage.EtcdAcc
 	if endpoint.Port() == "" {
 		address = net.JoinHostPort(endpoint.Hostname(), "443")
 	}
-	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", address)
+	conn, err := (&tls.Dialer{NetDialer: ownaddr.Dialer(0), Config: cfg}).DialContext(ctx, "tcp", address)
 	if err == nil {
 		_ = conn.Close()
 	}
@@ -151,7 +152,7 @@ func notificationSources(self *local.Self, cfg *config.Config, roots []*x509.Cer
 
 // mailCertificates starts TLS and quits, without logging in.
 func mailCertificates(ctx context.Context, address, helo string) ([]*x509.Certificate, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	conn, err := ownaddr.Dialer(0).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

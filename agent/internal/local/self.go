@@ -35,6 +35,8 @@ type Self struct {
 
 	mu         sync.Mutex
 	conditions []node.Condition // at most one of each kind and subject
+
+	vips vipList
 }
 
 // New returns the director with this identity. A nil log discards, and a nil now is time.Now.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -25,6 +24,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/base/ownaddr"
 	"quorate/node"
 	"quorate/node/host/statedir"
 )
@@ -301,7 +301,7 @@ func callBack(ctx context.Context, address, nonce string) error {
 			address, why).
 			WithHint("every member must be able to connect to this host's --address; check the firewalls and routes")
 	}
-	c, err := (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, "tcp", address)
+	c, err := ownaddr.Dialer(3*time.Second).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return fail(err)
 	}

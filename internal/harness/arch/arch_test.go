@@ -90,7 +90,7 @@ var layer = map[string][]string{
 	"node/host/supervisor": {"internal/rules/fitness", "internal/program/dropin", "node/announce", "internal/program/control", "node/host/clock", "node/host/internal/asynclog",
 		"node", "cluster", "cluster/flows", "cluster/holder", "ipvs"},
 	"cmd/clusterbgp":    {"node/host/supervisor", "node/host/speaker"},
-	"node/host/speaker": {"node/host/supervisor", "node/announce", "node/host/internal/ownaddr"},
+	"node/host/speaker": {"node/host/supervisor", "node/announce"},
 	"sim/wire":          {},
 	"sim/scenario":      {"internal/base/textfile", "sim/wire", "node", "vrrp"},
 	"sim": {"node/announce", "checker", "cluster", "cluster/flows", "cluster/holder", "cluster/replica",

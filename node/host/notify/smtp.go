@@ -14,6 +14,8 @@ import (
 	"time"
 
 	mail "github.com/wneessen/go-mail"
+
+	"quorate/internal/base/ownaddr"
 )
 
 const (
@@ -66,7 +68,7 @@ func (c *negotiationConn) Write(p []byte) (int, error) {
 }
 
 func (t Postbox) dial(ctx context.Context) (*smtpSession, error) {
-	conn, err := (&net.Dialer{Timeout: t.timeout}).DialContext(ctx, "tcp", t.server)
+	conn, err := ownaddr.Dialer(t.timeout).DialContext(ctx, "tcp", t.server)
 	if err != nil {
 		return nil, err
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/osrg/gobgp/v4/pkg/packet/bgp"
 
+	"quorate/internal/base/ownaddr"
 	"quorate/node/announce"
-	"quorate/node/host/internal/ownaddr"
 )
 
 // families are offered in every session, so that the first VIP of a family resets nothing.

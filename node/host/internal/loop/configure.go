@@ -3,12 +3,15 @@ package loop
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"runtime/debug"
 	"time"
 
 	"quorate/config"
+	"quorate/internal/base/ownaddr"
 	"quorate/node"
+	"quorate/node/host/frame"
 	"quorate/node/host/generations"
 	"quorate/node/host/supervisor"
 )
@@ -47,6 +50,8 @@ func (l *Loop) use(c node.Configure) {
 	cfg, gen := c.Config, c.Generation
 	l.report.DropOutdated(cfg)
 	l.report.SetSkipped(cfg.Skipped())
+	vips := *frame.VirtualAddresses(cfg)
+	ownaddr.SetVIPs(func(a netip.Addr) bool { return vips[a] }) // for mail
 	l.handler.Configure(cfg)
 	l.current, l.generation = cfg, gen
 	l.Step(c)

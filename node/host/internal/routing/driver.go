@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/base/ownaddr"
 	"quorate/node/announce"
 	"quorate/node/host/internal/checkpoint"
-	"quorate/node/host/internal/ownaddr"
 	"quorate/node/host/supervisor"
 )
 

@@ -1,3 +1,3 @@
-// Package ownaddr chooses the addresses by which a router knows this host. They must not be VIPs, which move
+// Package ownaddr chooses the addresses by which other hosts know this one. They must not be VIPs, which move
 // to other hosts. The kernel does not know that: for IPv6, it prefers the newest address on the link.
 package ownaddr

@@ -27,19 +27,24 @@ type address struct {
 // Source returns the source address for packets to a neighbor. That is the kernel's choice, unless it is a
 // VIP for which the host has a substitute.
 func (c *Chooser) Source(neighbor netip.Addr) (netip.Addr, error) {
-	const anyPort = 9
-	probe, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(neighbor, anyPort))) // sends nothing
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	source := probe.LocalAddr().(*net.UDPAddr).AddrPort().Addr()
-	if err := probe.Close(); err != nil || !c.IsVIP(source.WithZone("")) {
+	source, err := kernelSource(neighbor)
+	if err != nil || !c.IsVIP(source.WithZone("")) {
 		return source, err
 	}
 	if err := c.list(); err != nil {
 		return netip.Addr{}, err
 	}
 	return c.substitute(source, neighbor), nil
+}
+
+// kernelSource returns the kernel's choice of a source address.
+func kernelSource(to netip.Addr) (netip.Addr, error) {
+	const anyPort = 9
+	probe, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, anyPort))) // sends nothing
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	return probe.LocalAddr().(*net.UDPAddr).AddrPort().Addr(), probe.Close()
 }
 
 // substitute returns the address that the kernel would choose without the VIPs, or else vip.
