@@ -279,6 +279,7 @@ func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 	for _, rs := range v.RealServers {
 		d.finishRealServer(v, rs)
 	}
+	d.checkSelfServing(v)
 	d.shareChecks(v)
 	d.cacheService(s, v)
 	d.rememberService(v, shift{})

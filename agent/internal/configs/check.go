@@ -59,6 +59,9 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 			found = s.checkHost(cfg, ifs)
 		}
 		for _, d := range found {
+			if slices.ContainsFunc(diags, func(o config.Diagnostic) bool { return o.Code == d.Code && o.Pos == d.Pos && o.Nodes == nil }) {
+				continue // the parser has said so
+			}
 			if d.Code == judge.CodeNoSource && lacksSource(cfg, st.Instances, d.Pos) {
 				// The instance is already in FAULT for this reason, which must not block other
 				// changes.

@@ -35,7 +35,8 @@ func Parts(cfg *config.Config, node string) config.Diagnostics {
 // Networks is All without the programs and the files of the SSL block, which only root can judge.
 func Networks(cfg *config.Config, have map[string][]netip.Prefix, node string) config.Diagnostics {
 	return slices.Concat(interfaces(cfg, have, node), sources(cfg, have, node), bgpSources(cfg, have, node),
-		activeOnLink(cfg, have, node), binds(cfg, have, node), config.Subnets(cfg, have), probe.JudgePatterns(cfg))
+		activeOnLink(cfg, have, node), binds(cfg, have, node), selfServing(cfg, have, node), config.Subnets(cfg, have),
+		probe.JudgePatterns(cfg))
 }
 
 func interfaces(cfg *config.Config, have map[string][]netip.Prefix,
