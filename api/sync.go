@@ -63,7 +63,7 @@ type SyncNode struct {
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
-// Missing is how many of the other directors' connections and templates its kernel lacks.
+// Missing is how many of the shared connections and templates its kernel lacks.
 func (n SyncNode) Missing() int {
 	if n.Audit == nil {
 		return 0
@@ -156,7 +156,7 @@ func MergeFlows(answers []Answer[Flows]) Sync {
 			case a.Node != line.Owner && line.Owner != "" && absent.IsValid():
 				line.Differ = append(line.Differ, a.Node)
 				out.Nodes[slices.IndexFunc(out.Nodes, func(n SyncNode) bool { return n.Node == a.Node })].Absent = absent
-			case a.Node != line.Owner && a.Got.Audit != nil && a.Got.Audit.Lacks(addr):
+			case a.Got.Audit != nil && a.Got.Audit.Lacks(addr):
 				line.Differ = append(line.Differ, a.Node)
 			case same && a.Node != line.Owner && line.Owner != "" && (owner.Scan != nil || owner.Stalled || owner.Paused != ""):
 				// The tables are equal, but the owner's kernel may have more.

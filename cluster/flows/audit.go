@@ -12,7 +12,7 @@ import (
 
 // audit compares the kernel's connection counters with the table, one page of real servers at a time. An
 // owner whose kernel has more than the table scans it. A backup whose kernel has fewer injects the table
-// again. The counters cover established TCP and SCTP connections and persistence templates.
+// again, and so does an owner (restore.go). The counters cover established TCP and SCTP connections and persistence templates.
 //
 // The invariant: once the kernel has been given the whole table, it counts for each pool at least the rows that other
 // directors reported, less those that changed after the counters were read. A pool that satisfies it is complete. One
@@ -27,7 +27,11 @@ type audit struct {
 	settled bool   // the kernel had the whole table then
 	hurry   bool   // a Flush waits for the end of this round
 
-	trafficAt time.Duration // when the kernel last reported a connection
+	confirming bool // the next page repeats the last one, for lostByOwner
+
+	trafficAt   time.Duration // when the kernel last reported a connection
+	established uint32        // the timeout in its last report of an established one; 0: there was none
+	doubtUntil  time.Duration // like ownerAudit.doubtUntil, for all pools
 
 	page    map[connsync.Pool]*census // nil unless the table is being counted
 	counted Counted
@@ -48,7 +52,7 @@ type AuditState struct {
 	Compared int `json:"compared,omitempty"`
 	// Kernel is the kernel's count of established connections and templates.
 	Kernel int `json:"kernel"`
-	// Missing counts the other directors' entries that the kernel lacks. Lasting are those that it still
+	// Missing counts the entries of the table that the kernel lacks. Lasting are those that it still
 	// lacked after a repair.
 	Missing int `json:"missing,omitempty"`
 	Lasting int `json:"lasting,omitempty"`
@@ -87,6 +91,8 @@ type poolAudit struct {
 	surplusSince time.Duration // 0: there is no other
 	last         uint64        // connsync.PoolCount.Opened
 	older, newer sample        // of Opened, at least halfOpenFor apart
+
+	ownerAudit
 }
 
 // awaitsRepair reports whether connections are missing, or templates whose repair has not failed yet. The kernel
@@ -115,6 +121,8 @@ type census struct {
 	marked      [2]int // those of all with a firewall mark whose pool is not on this page
 	// own has the copies that this kernel may have reported itself, by the bit length of their remaining time.
 	own [2][33]int32
+	// served and servedNAT are the connections of VIPs that this director owns, without and with NAT.
+	served, servedNAT int
 }
 
 const (
@@ -191,7 +199,7 @@ func (r *Relay) advanceAudit() (more bool) {
 
 // hasten starts a round now, unless one is under way.
 func (a *audit) hasten(now time.Duration) {
-	if a.hurry = true; !a.waiting && a.page == nil {
+	if a.hurry = true; !a.waiting && a.page == nil && !a.confirming {
 		a.next = now
 	}
 }
@@ -251,6 +259,11 @@ func (r *Relay) countRow(e connsync.Entry) {
 		c.own[kind][bits.Len32(e.Timeout())]++
 	case !a.here && a.released:
 		c.copies[kind]++
+	case !a.here || !a.mine || e.IsTemplate() || !r.audit.ownerMustHave(e):
+	case e.Flags()&connsync.ForwardMask == forwardNAT:
+		c.servedNAT++
+	default:
+		c.served++
 	}
 }
 
@@ -284,7 +297,7 @@ func (r *Relay) judgePage() {
 		a.pools = map[connsync.Pool]*poolAudit{}
 	}
 	slack := int(r.t.edits - a.edits) // rows that changed after the counters were read
-	entries, repaired := r.t.Len(), false
+	entries, repaired, unconfirmed := r.t.Len(), false, false
 	for _, counted := range a.counted.Pools {
 		c, p := a.page[counted.Pool], a.pools[counted.Pool]
 		if p == nil {
@@ -299,9 +312,14 @@ func (r *Relay) judgePage() {
 	elsewhere := a.misfiled()
 	for _, counted := range a.counted.Pools {
 		c, p := a.page[counted.Pool], a.pools[counted.Pool]
+		if c.Opened < p.last { // the kernel resets the counter when another program removes the server and adds it again
+			p.doubtUntil = r.now + doubtFor
+		}
+		lost, open := r.lostByOwner(c, p, slack+elsewhere(c.Pool)[0], c.Opened-min(p.last, c.Opened))
+		unconfirmed = unconfirmed || open
 		r.judgeSurplus(c, p, slack+r.all.total(), entries <= cheapScan)
 		a.missing -= p.missing
-		repaired = a.settled && r.judgeCopies(c, p, slack, elsewhere(c.Pool)) || repaired
+		repaired = a.settled && r.judgeCopies(c, p, slack, elsewhere(c.Pool), lost) || repaired
 		a.missing += p.missing
 	}
 	pause := pagePause
@@ -312,12 +330,15 @@ func (r *Relay) judgePage() {
 	case repaired: // the same page again, after the walk
 		a.repair = min(2*a.repair+time.Second, maxRepairRest)
 		a.repairAt, pause = r.now+a.repair, pagePause
+	case unconfirmed && !a.confirming: // the same page again, but only once
+		pause = confirmAfter
 	case a.counted.Next > 0:
 		a.from = a.counted.Next
 	default:
 		r.endRound()
 		pause = auditEvery + time.Duration(r.t.Len())*auditPerRow
 	}
+	a.confirming = unconfirmed && !a.confirming
 	a.page, a.counted.Pools, a.next = nil, nil, r.now+pause
 }
 
@@ -360,20 +381,22 @@ func (r *Relay) endRound() {
 	a.round, a.from, a.hurry = a.round+1, 0, false
 }
 
-// judgeCopies reports whether it has started a repair.
-func (r *Relay) judgeCopies(c *census, p *poolAudit, slack int, elsewhere [2]int) (repairs bool) {
+// judgeCopies reports whether it has started a repair. lost is the result of lostByOwner.
+func (r *Relay) judgeCopies(c *census, p *poolAudit, slack int, elsewhere [2]int, lost int) (repairs bool) {
 	p.templates = max(0, c.expected(1)-c.Templates-slack-elsewhere[1])
-	if p.missing = max(0, c.expected(0)-c.Active-slack-elsewhere[0]) + p.templates; c.Partial || p.missing == 0 {
+	if p.missing = max(lost, c.expected(0)-c.Active-slack-elsewhere[0]) + p.templates; c.Partial || p.missing == 0 {
 		p.missing, p.repairs = 0, 0
 		return false
 	}
 	if r.now < r.audit.repairAt {
 		return false
 	}
+	var vips []netip.Addr // none: all
 	if c.VIP.IsValid() {
-		r.sink.again(true, c.VIP)
-	} else {
-		r.sink.again(true)
+		vips = append(vips, c.VIP)
+	}
+	if r.sink.again(true, vips...); lost > 0 {
+		r.restoreServers([]netip.Addr{c.Server}, vips...)
 	}
 	// An injection does not move an existing template to another server.
 	if p.repairs++; p.repairs > 1 && p.templates > 0 && r.sink.next != nil {

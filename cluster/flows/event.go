@@ -30,6 +30,8 @@ type Parted struct{}
 type Host struct {
 	Moving, Here []netip.Addr
 	Fresh, Kept  bool
+	// HasConnections says that the kernel had connections when that worker started.
+	HasConnections bool `json:",omitempty"`
 	// Active lists the active-active VIPs, whose connections every director reports.
 	Active []netip.Addr `json:",omitempty"`
 	// Settled is for the first Host after a restart of either worker. All later reports follow again.
@@ -38,7 +40,11 @@ type Host struct {
 
 // Programmed says that the kernel has the services and real servers of the configuration, anew for
 // those of some addresses; none: of all.
-type Programmed struct{ VIPs []netip.Addr }
+type Programmed struct {
+	VIPs []netip.Addr
+	// Servers are the real servers that were added. The kernel has dropped their earlier connections.
+	Servers []netip.Addr `json:",omitempty"`
+}
 
 // Heard is what the kernel says of connections that go through this host, as in a message. A new
 // Relay is told again what the one before may not have passed on, but nothing from before an

@@ -84,29 +84,31 @@ type Relay struct {
 // address is one that an instance moves.
 type address struct {
 	queue
-	table     VIP // what the table says of it, but for Seq and what comes after
-	here      bool
-	came      VIP           // what the table said of it when it last came here
-	ahead     bool          // the table of the former group had more of its history than this one
-	served    bool          // it has been here
-	forgotten bool          // no instance moves it any more
-	since     time.Duration // it is here, or is not
-	earlier   time.Duration // the previous value of since
-	oldUntil  time.Duration // queued reports up to this time date from an earlier stay here; 0: none do
-	lostAt    time.Duration // somebody else has claimed it since; 0: nobody has
-	claimedAt time.Duration // by this director, and it has not got it yet
-	grantedAt time.Duration // this director's last claim
-	unsure    bool          // whether its owner in the table claimed it before or after it came here
-	released  bool          // nothing more is to be said
-	missed    bool          // others have told what was not given to the kernel
-	lacks     bool          // it came here while the kernel was to get its connections again
-	unread    bool          // the kernel may have connections that the table lacks, see scan
-	stranded  bool          // it left with such connections, so it is unread when it returns
-	peeked    bool          // a scan has looked for closes before there was a table
-	peeking   bool          // the running one does
-	reading   bool          // the running scan looks for those
-	resumes   *Batch        // see checkResumed
-	seq       uint64
+	table      VIP // what the table says of it, but for Seq and what comes after
+	here       bool
+	came       VIP           // what the table said of it when it last came here
+	ahead      bool          // the table of the former group had more of its history than this one
+	served     bool          // it has been here
+	forgotten  bool          // no instance moves it any more
+	since      time.Duration // it is here, or is not
+	earlier    time.Duration // the previous value of since
+	oldUntil   time.Duration // queued reports up to this time date from an earlier stay here; 0: none do
+	lostAt     time.Duration // somebody else has claimed it since; 0: nobody has
+	claimedAt  time.Duration // by this director, and it has not got it yet
+	grantedAt  time.Duration // this director's last claim
+	handoverAt time.Duration // see handover.go; 0: there has been none since it left
+	unsure     bool          // whether its owner in the table claimed it before or after it came here
+	released   bool          // nothing more is to be said
+	missed     bool          // others have told what was not given to the kernel
+	lacks      bool          // it came here while the kernel was to get its connections again
+	unread     bool          // the kernel may have connections that the table lacks, see scan
+	stranded   bool          // it left with such connections, so it is unread when it returns
+	doubted    bool          // see workerStarted
+	peeked     bool          // a scan has looked for closes before there was a table
+	peeking    bool          // the running one does
+	reading    bool          // the running scan looks for those
+	resumes    *Batch        // see checkResumed
+	seq        uint64
 }
 
 // asked is what was proposed and not answered yet.
@@ -330,6 +332,7 @@ func (r *Relay) settle(h Host) {
 			if a.unsure {
 				a.unsure, a.lostAt = false, r.now
 			}
+			a.handoverAt = 0
 			a.table = r.t.VIP(a.table.Addr)
 			if a.lacks = here && r.sink.owes(a.table.Addr); a.lacks && r.sink.next != nil {
 				r.sink.next.soon = true
@@ -358,7 +361,14 @@ func (r *Relay) lookUpOwners(replaced bool) {
 				a.lostAt = r.now
 			}
 		}
+		if !a.here && a.lostAt != 0 && !mine {
+			r.beginHandover(a)
+		}
+		if mine && !a.mine && a.handoverAt != 0 {
+			r.dropStale(a, r.onlyKnownHere)
+		}
 		if mine && (a.lostAt != 0 || a.unsure) {
+			r.audit.doubtUntil = r.now + doubtFor // the other owner had connections of its own
 			r.dropStale(a, func(i *item) bool {
 				// A scan repairs a connection that is dropped by mistake, but not a template.
 				uncontestedTemplate := a.lostAt == 0 && i.entry.IsTemplate()
@@ -379,6 +389,9 @@ func (r *Relay) lookUpOwners(replaced bool) {
 		}
 		if !a.here && !v.Released && v.Owner != "" && v.Owner != r.self {
 			a.unread = false // that director's kernel counts
+		}
+		if mine && a.here && a.doubted {
+			a.unread, a.doubted = a.unread || r.t.Len() <= cheapScan, false
 		}
 		if mine && a.here && a.stranded {
 			a.unread, a.stranded = true, false

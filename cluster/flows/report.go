@@ -24,6 +24,9 @@ func (r *Relay) heard(h Heard) {
 		case r.active.has(e):
 			r.reportActive(e, h)
 		default:
+			if !h.Scanned {
+				r.audit.noteTimeout(e)
+			}
 			r.report(e, &from)
 		}
 	}

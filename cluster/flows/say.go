@@ -71,14 +71,15 @@ func (r *Relay) claims() *claim {
 }
 
 // claimAt is when an address is claimed that is not settled. One that was here too briefly is
-// claimed all the same, to tell of its connections, unless there is a next owner already.
+// claimed all the same, to tell of its connections, unless there is a next owner already (but see handover.go).
 func (r *Relay) claimAt(a *address) (at time.Duration, ok bool) {
-	if a.mine || !a.here && (a.lostAt != 0 || a.len() == 0) {
+	if a.mine || !a.here && (!a.mayReport() || a.len() == 0) {
 		return 0, false
 	}
 	at = a.since
 	switch v := a.table; {
 	case v.Owner == "" || v.Released:
+	case a.handoverAt != 0:
 	case a.lostAt != 0:
 		at = a.lostAt + contested
 	case a.here:
@@ -117,8 +118,8 @@ func (r *Relay) release() *claim {
 
 // releaseAt is when an address is given up that has left.
 func (r *Relay) releaseAt(a *address) time.Duration {
-	if a.len() > 0 && (a.mine || a.lostAt == 0) {
-		return max(a.since, r.joinedAt, a.grantedAt) + 2*formerWords
+	if a.len() > 0 && (a.mine || a.mayReport()) {
+		return max(a.since, r.joinedAt, a.grantedAt, a.handoverAt) + 2*formerWords
 	}
 	return a.since + LastWords
 }

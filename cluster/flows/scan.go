@@ -51,6 +51,9 @@ func (r *Relay) workerStarted(h Host) {
 	r.resume(h)
 	for _, a := range r.moving {
 		a.reading, a.peeking = false, false
+		// A daemon that was stopped during an outage of sync took its queue with it. The audit cannot see a loss that a
+		// lost close cancels, so the table is scanned when the VIP returns, if that is cheap.
+		a.doubted = a.doubted || h.Fresh && h.HasConnections && !a.here
 	}
 	ownerless := len(h.Active) > 0 || len(h.Moving) == 0
 	r.rest.unread, r.rest.reading = r.rest.unread || r.rest.reading || h.Fresh && !h.Kept && ownerless, false

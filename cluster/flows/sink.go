@@ -60,6 +60,7 @@ type walk struct {
 	soon  bool                // it does not wait for walkRest
 	// reroutes are the real servers whose templates the kernel may have on other servers.
 	reroutes map[netip.Addr]bool
+	restores []netip.Addr // the real servers whose rows the kernel lacks even for the VIPs that are here
 }
 
 func (w *walk) reroute(server netip.Addr) {
@@ -126,10 +127,13 @@ func (s *sink) host(t *Table, h Host) {
 
 // program has connections given to the kernel again whose real servers it did not know. It does not
 // bind them later by itself, and forgets those of a real server that is taken out. An address that
-// is here needs none until it leaves.
+// is here needs only those of the real servers that have returned.
 func (r *Relay) program(p Programmed) {
 	s := &r.sink
 	var vips []netip.Addr
+	if len(p.VIPs) == 0 && r.Serves() || slices.ContainsFunc(p.VIPs, r.Here) {
+		r.restoreServers(p.Servers, p.VIPs...)
+	}
 	for _, v := range p.VIPs {
 		if a := r.find(v); a != nil && (a.here || !a.released) {
 			a.missed = true
@@ -332,7 +336,7 @@ func (r *Relay) walkOn(i *Inject, look *int) {
 			rerouted := w.had != nil && sticks(e) && w.had.isElsewhere(e) || // a later walk would not know
 				e.IsTemplate() && w.reroutes[e.Server().Addr()] && r.find(vip) != nil && !r.Here(vip)
 			if a := r.find(vip); a == nil || !a.here && (a.released || rerouted) || w.first && r.missing(a, e) ||
-				a.lacks && !r.knows(a, e) {
+				a.lacks && !r.knows(a, e) || r.restores(w, a, e) {
 				r.give(i, e, rerouted)
 			} else {
 				a.missed = true

@@ -521,7 +521,7 @@ func (d *director) host(fresh, kept bool) Host {
 	if d.active {
 		return Host{Active: []netip.Addr{vip, vip6}, Fresh: fresh, Kept: kept}
 	}
-	h := Host{Moving: []netip.Addr{vip, vip6}, Fresh: fresh, Kept: kept}
+	h := Host{Moving: []netip.Addr{vip, vip6}, Fresh: fresh, Kept: kept, HasConnections: fresh && len(d.kernel) > 0}
 	for _, v := range h.Moving {
 		if d.here[v] {
 			h.Here = append(h.Here, v)

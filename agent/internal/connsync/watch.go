@@ -36,6 +36,10 @@ func (s *Service) Watch(ctx context.Context) {
 			}
 			c.Text = "this director's IPVS table lacks " + some + " of the owner's connections, so they would " +
 				"break in a failover"
+			if now.Serves { // the audit of an owner
+				c.Text = "this director's IPVS table lacks " + some + " of the shared connections, so they would " +
+					"break at their next packet or in a failover"
+			}
 			if !now.Joined { // it may be the owner, or lack nothing yet
 				c.Text = "this director cannot reach the shared connection table, so new connections would break in a failover"
 			}

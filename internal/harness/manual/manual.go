@@ -105,7 +105,7 @@ const anyOrder = "apply "
 
 // ofTheHost are lines about the machine on which the commands were run: it is busy, or its kernel
 // lacks nftables.
-var ofTheHost = regexp.MustCompile(`^apply .* does not answer|^- .*(nftables|kernel lacks connections)|^d\d could not sync`)
+var ofTheHost = regexp.MustCompile(`^apply .* does not answer|^- .*(nftables|kernel lacks connections)|^d\d has discarded`)
 
 // Normal is an output without what differs from run to run.
 func Normal(output []string) string {

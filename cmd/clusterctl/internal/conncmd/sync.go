@@ -86,9 +86,15 @@ func showSync(w io.Writer, s *api.Sync) {
 				console.Say(w, "%s lacks connections of %v\n", n.Node, p)
 			}
 		}
+		if n.Audit != nil && !n.Absent.IsValid() {
+			for _, p := range n.Audit.Unknown {
+				console.Say(w, "%s is not compared for %v, which is out of service there\n", n.Node, p)
+			}
+		}
+		// An update can be a refresh, a close or a template, and a later one or a repair can replace it.
 		for _, why := range slices.Sorted(maps.Keys(n.Dropped)) {
-			console.Say(w, "%s could not sync %s: %s\n", n.Node,
-				api.Plural(int(n.Dropped[why]), "connection"), console.Clean(why))
+			console.Say(w, "%s has discarded %s since it started: %s\n", n.Node,
+				api.Plural(int(n.Dropped[why]), "update"), console.Clean(why))
 		}
 	}
 	if slices.ContainsFunc(s.Nodes, func(n api.SyncNode) bool { return n.Unconfirmed }) &&
