@@ -32,7 +32,9 @@ func agent(ctx context.Context, _ Host, c *config.Check) checker.Result {
 		r.Silent = ctx.Err() == nil
 		return r
 	}
-	return advice(line)
+	r := advice(line)
+	r.Rejected = !r.OK && !r.Silent
+	return r
 }
 
 func answer(ctx context.Context, c *config.Check) (string, error) {

@@ -24,7 +24,7 @@ func redis(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	defer hangUp()
 	s := redisConn{t, c}
 	fail := func(command string, err error) checker.Result {
-		return failed("%s: %s", command, words(ctx, err, c))
+		return failure(ctx, c, command+": ", err)
 	}
 	if c.Password.V != "" {
 		if err := s.expect("+OK", "AUTH", c.Password.V); err != nil {
@@ -41,9 +41,9 @@ func redis(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	case err != nil:
 		return fail("ROLE", err)
 	case role == "slave" || role == "replica":
-		return failed("ROLE: the server is a replica")
+		return wrongAnswer("ROLE: the server is a replica")
 	case role != "master":
-		return failed("ROLE: %q, expected master", c.Conceal(role))
+		return wrongAnswer("ROLE: %q, expected master", c.Conceal(role))
 	}
 	return good("ROLE: master")
 }

@@ -59,7 +59,7 @@ func greet(ctx context.Context, c *config.Check) checker.Result {
 	}
 	defer hangUp()
 	if err := replied(t, 220); err != nil {
-		return failed("greeting: %s", words(ctx, err, c))
+		return failure(ctx, c, "greeting: ", err)
 	}
 	helo := c.SMTP.Helo.V
 	if helo == "" {
@@ -71,13 +71,13 @@ func greet(ctx context.Context, c *config.Check) checker.Result {
 		err = replied(t, 250)
 	}
 	if err != nil {
-		return failed("%s: %s", hello, words(ctx, err, c))
+		return failure(ctx, c, hello+": ", err)
 	}
 	if err = t.PrintfLine("QUIT"); err == nil {
 		_, err = t.ReadLine() // keepalived accepts any reply
 	}
 	if err != nil {
-		return failed("QUIT: %s", words(ctx, err, c))
+		return failure(ctx, c, "QUIT: ", err)
 	}
 	return good(fmt.Sprintf("HELO %s accepted", helo))
 }
