@@ -84,6 +84,8 @@ func (t *translator) extension(s *syntax.Stmt, depth int) {
 			"keepalived has no cluster block, and cannot announce the routes of its bgp block")
 	case slices.Contains(onlyForClusters, kw):
 		t.note(s, Warning, "", "keepalived has no %s, which applies only to a cluster", kw)
+	case kw == "lvs_expire_nodest_conn":
+		t.note(s, Warning, "under keepalived, the sysctl net.ipv4.vs.expire_nodest_conn decides", "keepalived has no %s", kw)
 	case kw == "lb_kind":
 		t.line(depth, "lvs_method%s", strings.TrimPrefix(s.Text(), kw))
 		t.note(s, Warning, "its name there is lvs_method", "keepalived has no lb_kind in a real_server")

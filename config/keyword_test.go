@@ -301,7 +301,7 @@ func TestRulesMatchTables(t *testing.T) {
 			own = append(own, r.block+" "+r.keyword)
 		}
 	}
-	if want := []string{"global_defs smtp_auth", "global_defs shared_checks",
+	if want := []string{"global_defs smtp_auth", "global_defs shared_checks", "global_defs lvs_expire_nodest_conn",
 		"global_defs notify_script_timeout", "global_defs notify_in_order", " cluster", "cluster flows",
 		"cluster flows_wait", "cluster dead_interval", "cluster takeover", "cluster without_quorum",
 		"cluster peer", "cluster fence",

@@ -87,6 +87,8 @@ type Global struct {
 	NoEmailFaults           Value[bool]
 	NoCheckerEmails         Value[bool]
 	LogAllFailures          Value[bool] // checker_log_all_failures
+	// LVSExpireNoDest is lvs_expire_nodest_conn, which keepalived lacks: "auto", "on" or "off".
+	LVSExpireNoDest Value[string] `json:",omitzero"`
 	// shared_checks, of ours: so many directors check each real server; 0: each for itself
 	SharedChecks      Value[int]
 	VRRPStrict        Value[bool]

@@ -405,6 +405,7 @@ type (
 	Missing        = event.Missing
 	PathsChanged   = event.PathsChanged
 	SendARP        = event.SendARP
+	SuppressResets = event.SuppressResets
 	Remember       = event.Remember
 	RememberLeases = event.RememberLeases
 	Recovered      = event.Recovered

@@ -66,6 +66,7 @@ func (d *director) balancerVerb(c *command) bool {
 		}
 		r.Skipped, r.Silent = c.HasArg("skipped"), c.HasArg("silent")
 		r.OK = r.OK || r.Skipped
+		r.Rejected = !r.OK && !r.Silent && !c.HasArg("unanswered")
 		_, r.Refusal.Line, _ = strings.Cut(r.Detail, PolicyLacks)
 		d.s.Step(d.now, ProbeResult{ID: ProbeID(detail[:strings.IndexByte(detail, '\n')]), Result: r})
 	case "present":
@@ -113,6 +114,8 @@ func (d *director) balancerVerb(c *command) bool {
 			_ = d.kernel.SetConns(en.Service.Key, ipvs.Destination{Addr: at.Addr(), Port: at.Port()},
 				uint32(c.number("n", 0)), 0)
 		}
+	case "answer-reads":
+		d.answersReads = true
 	case "synced": // answers every AwaitSync so far
 		d.s.Step(d.now, RoutingEvent{Event: announce.Synced{ID: uint64(d.now) + 1}})
 	case "ipvsadm-C":

@@ -63,6 +63,7 @@ import (
 //	says d2 [keep=10s]             what another one says of checks; a line of input: SERVER up|down [words]
 //	conns SERVER n=N               the connections that the kernel counts there
 //	missing                        answers ReadTable with "the kernel has no IPVS"
+//	answer-reads                   from now on, every ReadTable is answered at once
 //	status [since]                 what clusterctl status shows; since: and for how long
 //	unreported                     the conditions whose start the driver has to log
 //	shutdown
@@ -80,14 +81,15 @@ type director struct {
 	s             *Services
 	kernel        *ipvstest.Memory
 	causes, tuned bool
-	cables        bool                    // WatchUplinks is printed
-	uplinks       []netip.Addr            // its addresses
-	told          string                  // the last Publish
-	question      uint64                  // the last AskCaught
-	doubt         uint64                  // the last PeerQuery
-	leases        holder.Holding          // the last RememberLeases
-	want          uint64                  // the last WantLeases
-	answers       []Event                 // to an ApplyOps that failed, and to CountTable
+	cables        bool           // WatchUplinks is printed
+	uplinks       []netip.Addr   // its addresses
+	told          string         // the last Publish
+	question      uint64         // the last AskCaught
+	doubt         uint64         // the last PeerQuery
+	leases        holder.Holding // the last RememberLeases
+	want          uint64         // the last WantLeases
+	answers       []Event        // to an ApplyOps that failed, and to CountTable
+	answersReads  bool
 	links         map[string]Link         // as last told
 	watch         map[string][]netip.Addr // Watch.Sources
 	conf          *config.Config          // the last one

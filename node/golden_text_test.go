@@ -42,6 +42,8 @@ func (d *director) text(a Action) []string {
 			return []string{fmt.Sprintf("watch %s and %v", a.Interface, a.Sources)}
 		}
 		return []string{"watch " + a.Interface}
+	case SuppressResets:
+		return []string{fmt.Sprintf("suppress resets from %v for %v", a.VIPs, a.For)}
 	case Remember:
 		var held []string
 		for _, h := range d.e.Held() {
@@ -174,6 +176,10 @@ func (d *director) text(a Action) []string {
 		d.told = text
 		return []string{text}
 	case ReadTable:
+		if d.answersReads {
+			table, _ := d.kernel.Table()
+			d.answers = append(d.answers, TableRead{Table: table})
+		}
 		return []string{"ipvsadm -Sn"}
 	case CountTable: // is answered by itself, and not printed
 		n, there, _ := d.kernel.Count(a.One)

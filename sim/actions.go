@@ -43,6 +43,8 @@ func (d *daemon) act(p *process, a node.Action) {
 		}
 	case node.SendARP:
 		d.sendARP(p, a)
+	case node.SuppressResets:
+		d.k.SuppressResets(a.VIPs, a.For)
 	case node.Remember:
 		d.held, d.signed = p.m.Held(), p.m.Signed()
 	case node.RememberLeases:
@@ -58,6 +60,8 @@ func (d *daemon) act(p *process, a node.Action) {
 		d.k.Heartbeat(node.HeartbeatLife(d.conf))
 	case node.RefreshHeard:
 		clear(p.lookout.heard)
+	case node.SyncDaemons:
+		d.runSyncDaemons(a)
 	case node.WatchOwners:
 		d.lookOut(p, a)
 	case node.PeerQuery:

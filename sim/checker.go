@@ -139,7 +139,8 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 		c.verdict.Probing(a.ID)
 		d.probe(c, a)
 	case node.ReadTable:
-		c.pending = append(c.pending, node.TableRead{Table: d.k.ReadIPVS()})
+		c.pending = append(c.pending, node.TableRead{Table: d.k.ReadIPVS(), HasConnections: d.k.HasConnections(),
+			ExpiryFixed: !d.ours})
 	case node.CountTable:
 		n, there := d.k.CountIPVS(a.One)
 		c.pending = append(c.pending, node.TableCounted{IPv4: n, There: there})
@@ -147,7 +148,7 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 		d.share(a)
 	case node.Programmed:
 		if d.sharing != nil {
-			d.sharing.feed(flows.Programmed{VIPs: a.VIPs})
+			d.sharing.feed(flows.Programmed{VIPs: a.VIPs, Servers: a.Servers})
 		}
 	case node.Fitness:
 		if d.ours {
@@ -273,7 +274,7 @@ func probeResult(c *config.Check, need invariant.Need, r kernel.Result) checker.
 	case r.Cause == kernel.NoSource && c.Kind != "UDP_CHECK":
 		return checker.Result{Detail: r.Detail, Skipped: true, Silent: true}
 	}
-	return checker.Result{OK: r.OK, Detail: r.Detail}
+	return checker.Result{OK: r.OK, Detail: r.Detail, Rejected: r.Cause == kernel.Refused}
 }
 
 // waysOf are the cards that lead to real servers. Those behind a router are on none of them.

@@ -9,6 +9,7 @@ import (
 	"quorate/cluster/holder"
 	"quorate/cluster/replica"
 	"quorate/config"
+	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/sim/internal/invariant"
@@ -55,6 +56,8 @@ type daemon struct {
 	announced []netip.Addr // VIPs that other hosts have announced since the heartbeat expired
 	pings     [64]uint64   // the queries of the latest pings, by sequence number
 	pinged    uint16
+
+	syncDaemons []ipvs.SyncDaemon // of lvs_sync_daemon
 }
 
 // runDir is what a daemon leaves in /run for its successor.

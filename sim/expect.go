@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"quorate/config"
 	"quorate/ipvs"
 	"quorate/sim/internal/sched"
 	"quorate/sim/scenario"
@@ -325,7 +326,11 @@ func (h *Host) weightSince(server *Host, c scenario.Weight) (since time.Duration
 	}
 	history := h.k.IPVSHistory()
 	for i, t := range slices.Backward(history) {
-		switch list := weights(t.Table, server, c.VIP); {
+		list := weights(t.Table, server, c.VIP)
+		if c.Weight < 0 && !h.d.inhibits(server) {
+			list = slices.DeleteFunc(list, func(weight int) bool { return weight == 0 }) // it only keeps its connections
+		}
+		switch {
 		case c.Holds(list):
 			since = t.At
 		case i < len(history)-1:
@@ -337,4 +342,13 @@ func (h *Host) weightSince(server *Host, c scenario.Weight) (since time.Duration
 		}
 	}
 	return since, ""
+}
+
+// inhibits reports whether the director's file keeps a real server in the table while it is down.
+func (d *daemon) inhibits(server *Host) bool {
+	return d.conf != nil && slices.ContainsFunc(d.conf.VirtualServers, func(v *config.VirtualServer) bool {
+		return slices.ContainsFunc(v.RealServers, func(r *config.RealServer) bool {
+			return r.InhibitOnFailure.V && server.k.BootsWith(r.Addr.V)
+		})
+	})
 }

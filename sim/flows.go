@@ -62,7 +62,7 @@ const (
 func (d *daemon) share(a node.ShareFlows) {
 	if a.Off != "" {
 		d.endSharing()
-		d.k.StopSync()
+		d.runSyncDaemons(node.SyncDaemons{Run: d.syncDaemons})
 		d.feed(node.Caught{Off: true})
 		return
 	}
@@ -105,7 +105,8 @@ func (d *daemon) tellMoving(fresh, kept bool) {
 	if f == nil || d.conf == nil {
 		return
 	}
-	ev := flows.Host{Fresh: fresh, Kept: kept, Active: d.conf.Cluster.ActiveVIPs()}
+	ev := flows.Host{Fresh: fresh, Kept: kept, HasConnections: fresh && d.k.HasConnections(),
+		Active: d.conf.Cluster.ActiveVIPs()}
 	for _, i := range d.conf.Instances {
 		for _, a := range i.Addresses() {
 			if !slices.Contains(ev.Moving, a.Prefix.Addr()) {

@@ -172,7 +172,10 @@ type userspace struct{ *Host }
 
 func (h userspace) SawAdvert(n *kernel.NIC, f wire.Frame)    { h.d.hearsOf(n, f) }
 func (h userspace) ClusterData(from netip.Addr, data []byte) { h.d.inputCluster(from, data) }
-func (h userspace) SyncMessage(entries []byte, count int)    { h.d.heard(entries, count) }
+func (h userspace) SyncMessage(entries []byte, count int) {
+	h.d.heard(entries, count)
+	h.d.multicastSync(entries, count)
+}
 
 func (h userspace) Advert(n *kernel.NIC, p vrrp.Packet) {
 	h.d.feed(node.Received{Interface: n.Name, Packet: p})

@@ -108,6 +108,8 @@ func initialSchema(o InitOptions, content []cluster.Op) int {
 	if o.Backup != nil {
 		switch cfg := activeConfig(o.Backup, o.Name); {
 		case cfg == nil:
+		case cfg.Global.LVSExpireNoDest.Set:
+			return max(version, rules.ExpireNoDest)
 		case len(cfg.Cluster.Heal) > 0:
 			return max(version, rules.Heal)
 		case cfg.KeepsIfSilent():

@@ -12,6 +12,11 @@ import (
 func (p *push) neededSchema() (version int, feature string) {
 	version, feature = rules.Needed(&p.gen), fmt.Sprintf("a configuration larger than %d MiB", cluster.MaxFileBytes>>20)
 	for _, cfg := range p.configs {
+		if cfg.Global.LVSExpireNoDest.Set {
+			return rules.ExpireNoDest, "lvs_expire_nodest_conn"
+		}
+	}
+	for _, cfg := range p.configs {
 		if len(cfg.Cluster.Heal) > 0 {
 			return rules.Heal, `the keyword "heal"`
 		}

@@ -18,9 +18,9 @@ import (
 // version, and asks Understood before it writes.
 const (
 	KeyVersion = "/rules"
-	Version    = 9
+	Version    = 10
 	// Baseline is the version that a new cluster starts with, and that an upgraded one moves to
-	// automatically. Versions 6 to 9 only allow large generations and new keywords, so the first push
+	// automatically. Versions 6 to 10 only allow large generations and new keywords, so the first push
 	// that needs one enables it: other clusters can still admit, and go back to, releases that know version 5.
 	Baseline = 5
 
@@ -34,6 +34,8 @@ const (
 	KeepIfSilent = 8
 	// Heal does the same for that keyword.
 	Heal = 9
+	// ExpireNoDest does the same for lvs_expire_nodest_conn.
+	ExpireNoDest = 10
 )
 
 // ruled is the version that committed entries are judged by, 0: they are not.

@@ -27,11 +27,26 @@ func arrivedRules() *nftables.Table {
 // calling thread's network namespace. Its rules match nothing after ArrivedFor, but cost every
 // outgoing packet until RemoveArrived.
 func Arrived(list []netip.Addr) error {
+	times := make(map[netip.Addr]time.Duration, len(list))
+	for _, a := range list {
+		times[a] = ArrivedFor
+	}
+	return addArrived(times, false)
+}
+
+// SetArrived is like Arrived, but with a time for each address. It replaces the addresses of earlier calls.
+func SetArrived(times map[netip.Addr]time.Duration) error { return addArrived(times, true) }
+
+func addArrived(times map[netip.Addr]time.Duration, replace bool) error {
 	c, err := transaction()
 	if err != nil {
 		return err
 	}
 	t := arrivedRules()
+	if replace { // older kernels do not renew the timeout of an element that is added again
+		c.AddTable(t)
+		c.DelTable(t)
+	}
 	c.AddTable(t)
 	chain := c.AddChain(&nftables.Chain{Table: t, Name: "output", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityFilter})
@@ -46,9 +61,9 @@ func Arrived(list []netip.Addr) error {
 	} {
 		f.set.Table, f.set.HasTimeout, f.set.KeyByteOrder = t, true, binaryutil.BigEndian
 		var elements []nftables.SetElement
-		for _, a := range list {
+		for a, d := range times {
 			if a.Is4() == (f.size == 4) {
-				elements = append(elements, nftables.SetElement{Key: a.AsSlice(), Timeout: ArrivedFor})
+				elements = append(elements, nftables.SetElement{Key: a.AsSlice(), Timeout: d})
 			}
 		}
 		if err := c.AddSet(f.set, elements); err != nil {

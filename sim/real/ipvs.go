@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"quorate/config"
 	"quorate/sim/scenario"
 )
 
@@ -136,6 +137,9 @@ func (d *host) weightSince(h *host, c scenario.Weight) (since time.Duration, err
 				got = append(got, w.weight)
 			}
 		}
+		if c.Weight < 0 && !d.inhibits(h) {
+			got = slices.DeleteFunc(got, func(weight int) bool { return weight == 0 }) // it only keeps its connections
+		}
 		if !c.Holds(got) {
 			if i == len(d.tables)-1 {
 				has := fmt.Sprintf("has weight %v", got)
@@ -163,4 +167,13 @@ func (s *session) lostBeyond(l *load, bounds []scenario.Bound) (scenario.Bound, 
 		return n + n/5 + int64(s.slack(0)/l.every)
 	}
 	return beyond(bounds, int64(l.lost), allow)
+}
+
+// inhibits reports whether the director's file keeps a real server in the table while it is down.
+func (d *host) inhibits(server *host) bool {
+	return d.conf != nil && slices.ContainsFunc(d.conf.VirtualServers, func(v *config.VirtualServer) bool {
+		return slices.ContainsFunc(v.RealServers, func(r *config.RealServer) bool {
+			return r.InhibitOnFailure.V && r.Addr.V == server.cards[0].base.Addr()
+		})
+	})
 }

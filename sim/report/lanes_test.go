@@ -59,11 +59,11 @@ func TestServerLanes(t *testing.T) {
 		t.Fatalf("tables %+v", rs1.Tables)
 	}
 	// d1 and rs1 boot at the same instant in the end, so that the first check finds nobody.
-	if got := words(rs1.Tables[0].Spans); !slices.Equal(got, []string{"weight 3", sim.Out, "weight 3", sim.Out,
-		"weight 3"}) {
+	if got := words(rs1.Tables[0].Spans); !slices.Equal(got, []string{"weight 3", sim.Out, "weight 3", "weight 0",
+		sim.Out, "weight 3"}) {
 		t.Errorf("d1's table said %q", got)
 	}
-	if got := words(rs1.Tables[1].Spans); !slices.Equal(got, []string{"weight 3", sim.Out, "weight 3", sim.Out,
+	if got := words(rs1.Tables[1].Spans); !slices.Equal(got, []string{"weight 3", sim.Out, "weight 3", "weight 0",
 		"weight 3"}) {
 		t.Errorf("d2's table said %q", got)
 	}

@@ -252,7 +252,7 @@ func claimVerbs() []verb {
 			},
 			Backend.ExpectConnections),
 		claim("checks a real server's weight in the directors' IPVS tables; 'none' means that the server "+
-			"is not in the table",
+			"is not in the table, or stays there only for its connections",
 			func(w *Weight) []arg {
 				return []arg{
 					key("server", text("rs1", &w.Server)),

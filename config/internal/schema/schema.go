@@ -184,8 +184,9 @@ var extensions = map[string][2]string{
 	"primary":         {"flag", "off"},
 	"keep_if_silent":  {"flag", "off"},
 
-	"notify_script_timeout": {"secs/0 0 86400", "0 (no limit)"},
-	"notify_in_order":       {"flag", "off"},
+	"lvs_expire_nodest_conn": {"one auto on off", "auto"},
+	"notify_script_timeout":  {"secs/0 0 86400", "0 (no limit)"},
+	"notify_in_order":        {"flag", "off"},
 
 	"local_as":         {"int 1 4294967294", "none"},
 	"router_id":        {"ip", "derived from the host's address"},

@@ -48,6 +48,19 @@ func (q *Installer) Announce(p Location) {
 	}
 }
 
+// DelayAnnouncements makes the next announcements wait until ready is closed, but no longer than limit.
+func (q *Installer) DelayAnnouncements(ready <-chan struct{}, limit time.Duration) {
+	end := time.Now().Add(limit)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.beforeARP = func() {
+		select {
+		case <-ready:
+		case <-time.After(time.Until(end)):
+		}
+	}
+}
+
 // Announced returns the number of announcements sent.
 func (q *Installer) Announced() uint64 { return q.announced.Load() }
 
@@ -59,7 +72,12 @@ func (q *Installer) announce() (sent bool, due time.Duration) {
 	b, due := q.schedule.Next(now, func(a neigh.Address) bool {
 		return q.slots[HostAddress{Dev: a.Dev, Addr: a.Addr}] == nil
 	})
+	wait := q.beforeARP
+	q.beforeARP = nil
 	q.mu.Unlock()
+	if wait != nil {
+		wait()
+	}
 	for _, p := range b.Announce {
 		if q.noteSend(p, q.sender.Announce(p)) {
 			q.announced.Add(1)

@@ -56,6 +56,7 @@ type Installer struct {
 	order       []*slot // those with something to do, first come first served
 	held        []node.Held
 	unsaved     bool
+	beforeARP   func()       // see DelayAnnouncements
 	refused     []netip.Addr // nil until it is known
 	style       nft.TableStyle
 	leftTable   string // what a killed worker may have left under another name

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/checker"
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node/announce"
@@ -25,6 +26,7 @@ type Services struct {
 	byName   map[string]*service
 
 	checks    checks
+	inquiries inquiries
 	overrides overrides
 	pools     pools
 	table     *reconcile.Reconciler
@@ -60,8 +62,10 @@ func NewServices() *Services {
 	out := &s.out
 	s.table = reconcile.New(out, &s.checks.down)
 	s.routing.out = out
-	s.pools = pools{out: out, notifier: notifier{out: out}}
+	s.pools = pools{out: out, notifier: notifier{out: out}, holds: holds{out: out, readTableBy: s.table.ReadBy}}
 	s.checks = checks{out: out, pools: &s.pools, peers: peers{unreadable: map[string]bool{}}}
+	s.inquiries = inquiries{out: out, checks: &s.checks, asides: map[event.ProbeID]func(checker.Result){},
+		peers: inquiryPeers{asked: map[string]map[uint64]bool{}}}
 	s.overrides = overrides{out: out, pools: &s.pools, readTableBy: s.table.ReadBy}
 	return s
 }
@@ -82,6 +86,11 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 	case event.ProbeResult:
 		if c := findCheck(s.byName, ev.ID); c != nil {
 			s.checks.probeResult(c, ev)
+			if misses(ev.Result) {
+				s.inquiries.suspect(c)
+			}
+		} else {
+			s.inquiries.probeResult(ev)
 		}
 	case event.FileNumber:
 		s.checks.fileChanged(s.services, ev)
@@ -92,9 +101,12 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.routing.step(announce.Directors{
 			Others: slices.DeleteFunc(slices.Clone(ev.Names), func(name string) bool { return name == ev.Self })})
 	case event.Published:
-		if ev.Topic == announce.Topic {
+		switch ev.Topic {
+		case announce.Topic:
 			s.routing.step(announce.Heard{Director: ev.Member, Data: ev.Data})
-		} else {
+		case inquiryTopic:
+			s.inquiries.receive(ev, s.byName)
+		default:
 			s.checks.receive(ev)
 		}
 	case event.RoutingEvent:
@@ -111,6 +123,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.table.Read(now, ev.Table)
 		s.hashOrder.mark(s.services) // the model does not record the order of destinations
 		s.overrides.finishDrains(ev.Table, &s.connSync)
+		s.reviewHolds(ev)
 	case event.TableCounted:
 		s.table.Counted(now, ev)
 	case event.TableFailed:
@@ -143,9 +156,13 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 func (s *Services) settle(now time.Duration) {
 	s.checks.tick()
 	s.pools.tick()
-	s.endGrace()
+	for _, v := range slices.Compact(s.pools.holds.begun) { // with shared_checks, this director may have sent no probe
+		s.inquiries.suspectHeld(v)
+	}
+	s.pools.holds.begun = nil
 	s.table.Tick(now, len(s.pools.changed) > 0)
 	s.checks.publish()
+	s.inquiries.publish()
 	s.routing.update(s.table, &s.checks.peers)
 	s.tracking.update(&s.out, &s.checks.peers, &s.routing.machine)
 	if s.configured {
@@ -154,7 +171,23 @@ func (s *Services) settle(now time.Duration) {
 	s.plan()
 	s.updateFitness()
 	if s.table.Known() {
-		s.hashOrder.reorder(&s.out, s.services, &s.vips, &s.pools.uplinks)
+		s.hashOrder.reorder(&s.out, s.services, &s.vips)
+	}
+}
+
+// reviewHolds applies a reading of the table to the held servers, and looks for evidence about those that remain.
+func (s *Services) reviewHolds(ev event.TableRead) {
+	h := &s.pools.holds
+	changed := h.dropIdle(ev.Table)
+	if !h.adopted {
+		h.hostFixed, changed = ev.ExpiryFixed, s.services
+		h.adopt(s.services, ev.Table, ev.HasConnections)
+	}
+	for _, v := range changed {
+		s.pools.updateHolds(v)
+	}
+	for _, v := range h.services {
+		s.inquiries.suspectHeld(v)
 	}
 }
 
@@ -181,7 +214,6 @@ func (s *Services) Deadline() (next time.Duration, found bool) {
 		consider(v.pool.Deadline(s.out.now))
 	}
 	consider(s.table.Deadline())
-	consider(s.pools.uplinks.graceEnd, s.pools.uplinks.graceEnd != 0)
 	consider(s.nextSurvey())
 	consider(s.routing.machine.Deadline())
 	consider(s.routing.surveyAt, s.routing.stale)
@@ -200,12 +232,12 @@ func (s *Services) plan() {
 	}
 	want := make(ipvs.Table, 0, len(list))
 	for _, v := range list {
-		want = v.appendEntries(want, s.out.now, &s.vips, &s.pools.uplinks)
+		want = v.appendEntries(want, s.out.now, &s.vips)
 	}
 	want = slices.DeleteFunc(want, func(e ipvs.Entry) bool { return s.joined.left[e.Service.Key] })
 	s.hashOrder.mark(list)
 	if len(s.services) > 0 {
-		s.tuning.apply(&s.out, s.global, s.connSync.enabled(), s.routing.balances())
+		s.tuning.apply(&s.out, s.global, s.pools.holds.expiry(), s.connSync.enabled(), s.routing.balances())
 	} else {
 		s.tuning.restore(&s.out)
 	}

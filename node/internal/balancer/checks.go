@@ -30,6 +30,7 @@ type checks struct {
 func (cs *checks) remove(d *diff) {
 	for _, v := range d.removed {
 		cs.total -= len(v.checks)
+		v.replaced = true
 		for c := range checksOf(v) {
 			if c.skipped != nil {
 				cs.skipped--
@@ -48,7 +49,7 @@ func (cs *checks) remove(d *diff) {
 
 // inherit makes c continue where an identical check of the previous configuration is.
 func (cs *checks) inherit(c, was *check) {
-	c.m, c.shared, c.skipped = was.m, was.shared, was.skipped
+	c.m, c.shared, c.skipped, c.evidence, c.missed = was.m, was.shared, was.skipped, was.evidence, was.missed
 	c.started, c.startedDown, c.passed, c.silent, c.paused = true, was.startedDown, was.passed, was.silent, was.paused
 	if c.skipped != nil {
 		cs.skipped++
@@ -143,6 +144,7 @@ func (cs *checks) fileChanged(services []*service, ev event.FileNumber) {
 		case n != 0:
 			res.Weight = checker.Weight{Adds: true, N: n}
 		}
+		c.evidence = rejected // a failure is the word of whoever writes the file
 		c.m.Step(cs.out.now, res)
 		cs.settle(c)
 	}
@@ -183,6 +185,7 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 	if unexplained || staysDown || ev.Skipped || c.skipped != nil {
 		r.explain(c, ev.Detail, ev.Skipped && !ev.Silent || c.m.Up())
 	}
+	c.weigh(ev.Result)
 	cs.updateSkipped(c, ev)
 	cs.updateSilent(c, ev)
 	if c.shared != nil {
@@ -198,7 +201,9 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 	if !ev.OK && wasUp == c.m.Up() && c.cfg.LogAllFailures.V {
 		cs.out.Report(c.entry(event.EventCheckFailed, ev.Detail))
 	}
-	cs.settle(c)
+	if cs.settle(c); r.held && r.isDead() { // the verdict has not changed, but its reason has
+		cs.pools.updateHolds(c.service)
+	}
 }
 
 func (cs *checks) tick() {

@@ -121,19 +121,33 @@ func (c *connSync) programmed(out *outbox, ops []ipvs.Op) {
 		return
 	}
 	var vips []netip.Addr
+	added := addedServers(ops)
 	for _, op := range each(ops) {
 		switch k := op.Service.Key; {
 		case op.Kind != ipvs.AddService && op.Kind != ipvs.AddDestination:
 		case k.FWMark != 0:
-			out.Emit(event.Programmed{})
+			out.Emit(event.Programmed{Servers: added})
 			return
 		case !slices.Contains(vips, k.Addr):
 			vips = append(vips, k.Addr)
 		}
 	}
 	if len(vips) > 0 {
-		out.Emit(event.Programmed{VIPs: vips})
+		out.Emit(event.Programmed{VIPs: vips, Servers: added})
 	}
+}
+
+// maxAddedServers keeps a Programmed within one message between workers. The audit restores the connections of the rest.
+const maxAddedServers = 256
+
+func addedServers(ops []ipvs.Op) (servers []netip.Addr) {
+	for _, op := range each(ops) {
+		if a := op.Destination.Addr; op.Kind == ipvs.AddDestination && len(servers) < maxAddedServers &&
+			!slices.Contains(servers, a) {
+			servers = append(servers, a)
+		}
+	}
+	return servers
 }
 
 func (c *connSync) stop(out *outbox) {

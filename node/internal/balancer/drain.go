@@ -40,7 +40,7 @@ func (o *overrides) poll() {
 func (o *overrides) finishDrains(t ipvs.Table, sync *connSync) {
 	o.awaitSync(t, sync)
 	o.drains = slices.DeleteFunc(o.drains, func(d drain) bool {
-		v, r, conns := d.service, &d.service.servers[d.server], d.count(t).conns
+		v, r, conns := d.service, &d.service.servers[d.server], d.count(t).open
 		if (conns > 0 || o.out.now < d.recountAt) && o.out.now-d.since < drainTimeout {
 			return false
 		}
@@ -66,7 +66,7 @@ func (o *overrides) awaitSync(t ipvs.Table, sync *connSync) {
 		// An empty kernel is read before the members are known. If only the server is missing, its drain
 		// ended before this worker started.
 		incomplete := n.hasServer && sync.enabled() || !n.hasService && sync.possible()
-		if n.conns == 0 && d.question == 0 && incomplete {
+		if n.open == 0 && d.question == 0 && incomplete {
 			d.question, d.recountAt = uint64(now)+1, now+sync.wait
 			if !n.hasService || sync.activeActive { // traffic may arrive much later, once sync has finished
 				d.recountAt = d.since + drainTimeout
@@ -93,25 +93,4 @@ func (o *overrides) synced(id uint64) {
 	}
 }
 
-// drainCount is what the kernel has of a draining server.
-type drainCount struct {
-	hasService, hasServer bool
-	conns                 uint32
-}
-
-func (d drain) count(t ipvs.Table) (n drainCount) {
-	for _, f := range d.service.frontends {
-		e, found := t.Get(f.Key)
-		n.hasService = n.hasService || found
-		for _, x := range e.Destinations {
-			if x.AddrPort() == d.service.servers[d.server].endpoint() {
-				n.hasServer = true
-				n.conns += x.ActiveConns
-				if f.Protocol != ipvs.TCP { // only TCP shows when a client has finished
-					n.conns += x.InactiveConns
-				}
-			}
-		}
-	}
-	return n
-}
+func (d drain) count(t ipvs.Table) serverCount { return d.service.count(d.server, t) }

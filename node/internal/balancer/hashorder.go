@@ -28,7 +28,7 @@ func (h *hashOrder) mark(services []*service) {
 }
 
 // reorder emits OrderDestinations for the marked services once it is due.
-func (h *hashOrder) reorder(out *outbox, services []*service, vips *localVIPs, links *uplinks) {
+func (h *hashOrder) reorder(out *outbox, services []*service, vips *localVIPs) {
 	if !h.pending || h.next > out.now {
 		return
 	}
@@ -36,7 +36,7 @@ func (h *hashOrder) reorder(out *outbox, services []*service, vips *localVIPs, l
 	for _, v := range services {
 		if v.unordered {
 			v.unordered = false
-			table = v.appendEntries(table, out.now, vips, links)
+			table = v.appendEntries(table, out.now, vips)
 		}
 	}
 	*h = hashOrder{next: out.now + reorderInterval}

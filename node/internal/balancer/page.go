@@ -124,7 +124,7 @@ func (s *Services) detail(v *service, here func(netip.Addr) bool) ServiceDetail 
 		d.Fronts = append(d.Fronts, k)
 	}
 	if d.Left = v.left; d.Left {
-		d.want = v.appendEntries(nil, s.out.now, &s.vips, &s.pools.uplinks)
+		d.want = v.appendEntries(nil, s.out.now, &s.vips)
 	}
 	for k, r := range each(v.servers) {
 		d.Servers[k].CheckedAt = r.checkedAt

@@ -19,6 +19,7 @@ type pools struct {
 	notifier notifier
 	flaps    serverFlaps
 	uplinks  uplinks
+	holds    holds
 
 	unsurveyed bool // a pool or a check has changed since the survey last looked
 }
@@ -117,6 +118,12 @@ func (p *pools) settle(v *service, why string) {
 		}
 	}
 	v.recount()
+	p.updateHolds(v)
+}
+
+// updateHolds decides again which of a service's servers are held, and has its entries planned again.
+func (p *pools) updateHolds(v *service) {
+	p.holds.update(v)
 	p.markChanged(v)
 }
 

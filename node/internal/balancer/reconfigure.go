@@ -51,6 +51,7 @@ func (s *Services) configure(ev event.Configure) {
 		s.routing.configure(cfg, s.services)
 		s.checks.watchReach(&s.tracking, &s.routing)
 	}
+	expiryChanged := s.pools.holds.configure(cfg, d)
 	s.connSync.configure(cfg)
 	s.survey.configure(cfg)
 	s.checks.watchTrackers(cfg, s.services)
@@ -75,6 +76,11 @@ func (s *Services) configure(ev event.Configure) {
 		Detail: fmt.Sprintf("%s: %d virtual servers, %d checks", ev, len(s.services), s.checks.total)})
 	for _, a := range d.added {
 		s.pools.settle(a.service, "")
+	}
+	if expiryChanged {
+		for _, v := range s.services {
+			s.pools.updateHolds(v)
+		}
 	}
 	slices.SortFunc(s.pools.timed, fileOrder)
 	s.overrides.reconfigure(s.services, d)
@@ -213,7 +219,7 @@ func (a *addition) inheritServers() {
 			old := &a.old.servers[at]
 			a.oldIndex[k] = at
 			r.override, r.drained, r.changedAt = old.override, old.drained, old.changedAt
-			r.unsure = old.unsure
+			r.unsure, r.used, r.held = old.unsure, old.used, old.held
 			r.hasFailed, r.took, r.checkedAt, r.misses = old.hasFailed, old.took, old.checkedAt, old.misses
 		}
 	}

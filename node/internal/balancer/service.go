@@ -26,6 +26,7 @@ type service struct {
 	servers   []server
 	checks    []check       // of all servers
 	steppedAt time.Duration // the pool's last step
+	inquireAt time.Duration // the earliest time for the next inquiry
 	index     int32         // in the file
 	addedIn   int32         // the generation that added it; 0 if it was there at startup
 
@@ -40,6 +41,8 @@ type service struct {
 	checksAll bool // see checks.coverReach
 	changed   bool // listed in pools.changed
 	timed     bool // listed in pools.timed
+	holding   bool // listed in holds.services
+	replaced  bool // it has left the configuration
 	unordered bool // due for an OrderDestinations
 }
 
@@ -58,6 +61,8 @@ type server struct {
 	port      uint16             // in the IPVS table
 	drained   bool               // its drain has ended and it has left the table
 	unsure    bool               // it starts as down, but keepalived may have notified that it is up
+	used      bool               // the kernel may have connections to it
+	held      bool               // it stays in the table only for those; see hold.go
 	hasFailed bool               // since its checks last changed
 }
 
@@ -73,8 +78,10 @@ type check struct {
 	index       int32        // in server.checks
 	timer       int32        // index in checks.timers; -1: not waiting
 	editedIn    int32        // the generation that changed it, until it succeeds; else 0
+	evidence    evidence
 	started     bool
 	passed      bool // the last probe succeeded
+	missed      bool // the last probe was sent, and failed
 	paused      bool
 	silent      bool // the last probe got no reply, which says nothing about the server
 	startedDown bool // it had failed with its previous parameters, or in the previous worker
@@ -125,7 +132,7 @@ func checksOf(services ...*service) iter.Seq[*check] {
 func fileOrder(a, b *service) int { return cmp.Compare(a.index, b.index) }
 
 // appendEntries appends the service's desired entries to t.
-func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs, links *uplinks) ipvs.Table {
+func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs) ipvs.Table {
 	list := make([]ipvs.Destination, 0, len(v.servers))
 	maglev, quiesced := v.cfg.LBAlgo.V == "mh", false
 	add := func(d ipvs.Destination, weight int) {
@@ -135,9 +142,8 @@ func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs
 		d.Weight = min(weight, ipvs.MaxWeight)
 		list = append(list, d)
 	}
-	retained := v.retained(now, links)
 	for k, r := range each(v.servers) {
-		if l := v.pool.Line(now, k); l.In || retained(k) {
+		if l := v.pool.Line(now, k); l.In || r.held {
 			add(vserver.Destination(v.cfg, r.cfg), l.Weight)
 		}
 	}

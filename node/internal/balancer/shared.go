@@ -156,7 +156,7 @@ func (cs *checks) settlePanel(c *check) {
 	if o := sh.panel.Opinion(); o != sh.verdict {
 		wasUp, why := sh.verdict.Up, peerDown
 		if o.Up {
-			why = peerUp
+			why, c.evidence = peerUp, noEvidence
 		}
 		why, sh.verdict = cmp.Or(sh.panel.Tipped().Detail, why), o
 		c.server().explain(c, why, o.Up)

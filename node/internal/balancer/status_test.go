@@ -98,7 +98,7 @@ func TestReasonFollowsTheFailure(t *testing.T) {
 			s.Step(now, event.Tick{})
 			for _, a := range s.Ready() {
 				if p, is := a.(event.RunProbe); is {
-					s.Step(now, event.ProbeResult{ID: p.ID, Result: checker.Result{Detail: reason}})
+					s.Step(now, event.ProbeResult{ID: p.ID, Result: checker.Result{Detail: reason, Rejected: true}})
 				}
 			}
 		}
@@ -137,7 +137,8 @@ func TestSharedReasonOutlastsAnOldFailure(t *testing.T) {
 			}
 		}
 	}
-	if rows, _ := directors["d1"].Status(nil); rows[0].Servers[0].Up || rows[0].Servers[0].Detail != "connection refused" {
+	const want = "connection refused; it keeps its connections" // d1 has seen no refusal itself
+	if rows, _ := directors["d1"].Status(nil); rows[0].Servers[0].Up || rows[0].Servers[0].Detail != want {
 		t.Errorf("got %+v", rows[0].Servers[0])
 	}
 }

@@ -1,17 +1,21 @@
 package balancer
 
 import (
+	"slices"
+
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node/internal/event"
 )
+
+const expireNoDest = "net.ipv4.vs.expire_nodest_conn"
 
 // ServiceSysctls are set while there are services. They move clients away from servers that are out
 // of service. By default the kernel drops their packets until the connection times out, which for
 // TCP takes 15 minutes.
 func ServiceSysctls() []event.Sysctl {
 	return []event.Sysctl{
-		{Name: "net.ipv4.vs.expire_nodest_conn", Default: "0", Want: "1",
+		{Name: expireNoDest, Default: "0", Want: "1",
 			Otherwise: "clients of a removed real server wait for a timeout before they reconnect"},
 		{Name: "net.ipv4.vs.expire_quiescent_template", Default: "0", Want: "1",
 			Otherwise: "persistent clients stay with a real server of weight 0"},
@@ -52,18 +56,23 @@ func ActiveSysctls() []event.Sysctl {
 type tuning struct {
 	applied  bool
 	timeouts ipvs.Timeouts
+	expiry   expiry
 	connSync bool
 	active   bool // there are active-active VIPs
 }
 
-func (t *tuning) apply(out *outbox, g *config.Global, connSync, active bool) {
+func (t *tuning) apply(out *outbox, g *config.Global, e expiry, connSync, active bool) {
 	want := tuning{true, ipvs.Timeouts{TCP: g.LVSTimeoutTCP.V, TCPFin: g.LVSTimeoutTCPFin.V, UDP: g.LVSTimeoutUDP.V},
-		connSync, active}
+		e, connSync, active}
 	if *t == want {
 		return
 	}
 	*t = want
 	a := event.TuneIPVS{Timeouts: t.timeouts, Sysctls: ServiceSysctls()}
+	if e == expireNever {
+		a.Sysctls[slices.IndexFunc(a.Sysctls, func(s event.Sysctl) bool { return s.Name == expireNoDest })] = event.Sysctl{
+			Name: expireNoDest, Default: "1", Want: "0", Otherwise: "a real server that fails its check loses its connections"}
+	}
 	if connSync {
 		a.Sysctls = append(a.Sysctls, connSyncSysctls()...)
 	}

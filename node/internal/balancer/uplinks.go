@@ -23,8 +23,6 @@ const (
 type uplinks struct {
 	watched []netip.Addr
 	links   []uplink
-	// graceEnd is the next end of a link's uplinkGrace, or 0.
-	graceEnd time.Duration
 }
 
 type uplink struct {
@@ -79,16 +77,6 @@ func (u *uplinks) update(now time.Duration, list []event.Uplink) {
 		next = append(next, l)
 	}
 	u.links = next
-	u.findGraceEnd(now)
-}
-
-func (u *uplinks) findGraceEnd(now time.Duration) {
-	u.graceEnd = 0
-	for _, l := range u.links {
-		if end := l.upAt + uplinkGrace; l.Up && l.suspect(now) && (u.graceEnd == 0 || end < u.graceEnd) {
-			u.graceEnd = end
-		}
-	}
 }
 
 // suspect reports whether the link is down or has only just returned.

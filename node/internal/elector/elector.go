@@ -109,6 +109,9 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.fenceChanged()
 	case event.Unfenced:
 		e.fence.lacks = ev.Yes
+	case event.Unprogrammed:
+		e.host.unprogrammed = ev.Yes
+		e.evaluate()
 	case event.OwnerSilent:
 		e.masterSilent(ev)
 	case event.PeerReply:

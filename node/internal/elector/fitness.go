@@ -158,10 +158,20 @@ func (i *instance) contest(e *Elector) policy.Contest {
 	r, wait := &i.rival, e.cluster().FlowsWait
 	c := policy.Contest{Own: i.fitness(e), Weakened: r.weakened, Bounded: wait.Set,
 		WaitOver: e.sync.until != 0 && e.now >= e.sync.until || wait.Set && wait.V == 0}
+	c.Steady = r.outranked && i.ownerIsSteady(e)
 	if r.answer != nil && !r.weakened {
 		c.Owner, c.Stale = r.answer.Facts, e.now-r.heardAt >= max(answerLife, i.m.MasterDownInterval())
 		c.Weakened = r.answer.Resigns && !c.Stale
 		c.Shared = r.shared && e.now-r.heardAt < askOwnerEvery+i.m.MasterDownInterval()
 	}
 	return c
+}
+
+// ownerIsSteady implements policy.Contest.Steady. Members run one file, so the owner has this director's trackers.
+func (i *instance) ownerIsSteady(e *Elector) bool {
+	const drained = 1 // the priority of an owner that wants to leave
+	weighted := func(m *instance) bool {
+		return slices.ContainsFunc(m.own.tracks, func(t vrrp.Tracked) bool { return t.Weight != 0 })
+	}
+	return i.rival.priority > drained && e.peers.Members.Name(i.rival.src) != "" && !slices.ContainsFunc(i.movesWith(), weighted)
 }

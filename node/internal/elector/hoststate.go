@@ -15,14 +15,15 @@ import (
 
 // hostState is the part of the host's network configuration that belongs to no single instance.
 type hostState struct {
-	net         *netstate.State // what the host should have, and has
-	static      netstate.Owner  // static_ipaddress, static_routes and static_rules
-	left        []event.Held    // of removed instances, kept for another VRRP daemon
-	vmacs       []event.VMAC
-	refused     []netip.Addr // the last Refuse
-	refusedSent bool
-	suspended   string // see event.Suspended
-	resuming    bool   // the suspension ends when the scripts have run
+	net          *netstate.State // what the host should have, and has
+	static       netstate.Owner  // static_ipaddress, static_routes and static_rules
+	left         []event.Held    // of removed instances, kept for another VRRP daemon
+	vmacs        []event.VMAC
+	refused      []netip.Addr // the last Refuse
+	refusedSent  bool
+	suspended    string // see event.Suspended
+	unprogrammed bool   // see event.Unprogrammed
+	resuming     bool   // the suspension ends when the scripts have run
 }
 
 // place is an address on an interface. An instance may have one address on several.

@@ -193,6 +193,9 @@ func (i *instance) evaluate(e *Elector) {
 	if startsFresh && sum.Waiting && e.host.suspended == "" {
 		return // it might have to start in FAULT
 	}
+	if startsFresh && !joining && e.host.unprogrammed {
+		return
+	}
 	if src := e.source(i); src.IsValid() && src != i.source {
 		i.source = src
 		i.updateSettings(e)
@@ -372,6 +375,9 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 	case vrrp.Acquire:
 		i.fence.armed, i.fence.until = i.fence.armed || i.start.adopting, 0 // an adopted VIP may have a deadline
 		i.grantDeadline(e)
+		if !i.start.adopting && len(i.host.state.Held()) == 0 {
+			i.suppressResets(e, event.SuppressResets{For: quietAfterTakeover})
+		}
 		i.acquire(e)
 		e.fence.changed = true
 	case vrrp.Release:

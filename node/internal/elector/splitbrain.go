@@ -225,6 +225,7 @@ type secondMaster struct {
 	replaced       netip.Addr    // the master that the instance followed before it took over
 	unnoticedBy    netip.Addr    // see reportUnnoticedTenure
 	won            time.Duration // when it first prevailed over the latest second master
+	seen           time.Duration // see expectConnectionsOf
 	answeredMember time.Duration // see answersClaim
 	finished       time.Duration // see notifySecondOwner
 	announceAt     time.Duration // see announceAfterStall; 0 if nothing is due

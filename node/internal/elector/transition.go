@@ -163,6 +163,9 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master && i.own.unconfirmed != "" {
 		i.doubtPrimary(e, n.Src.String()+" advertises "+i.cfg.Name) // a drained primary has priority 1 too
 	}
+	if n.Kind == vrrp.NoteLowerPriority || n.Kind == vrrp.NotePriorityZero {
+		i.expectConnectionsOf(e, n.Src)
+	}
 	i.notifyNote(e, n)
 	if n.Kind != vrrp.NotePriority {
 		more, ok := i.limit.allows(e.now, subject{kind: "note", note: n.Kind, why: n.Reject, src: n.Src})

@@ -14,7 +14,10 @@ type ShareFlows struct {
 
 // Programmed follows an ApplyOps that adds services or destinations, to which synced connections can now
 // be bound. No VIPs means all.
-type Programmed struct{ VIPs []netip.Addr }
+type Programmed struct {
+	VIPs    []netip.Addr
+	Servers []netip.Addr // the real servers that were added
+}
 
 func (ShareFlows) action() {}
 func (Programmed) action() {}

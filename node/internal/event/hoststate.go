@@ -28,6 +28,16 @@ type Missing struct{ Change }
 // kernel silently drops routes with their interface or source address.
 type PathsChanged struct{}
 
+// SuppressResets keeps the kernel from sending TCP resets from some VIPs for a while.
+type SuppressResets struct {
+	VIPs []netip.Addr
+	For  time.Duration
+	// DelaysARP says that it should be in effect before the next SendARP. A takeover does not wait for it.
+	DelaysARP bool
+}
+
+func (SuppressResets) action() {}
+
 // SendARP broadcasts one gratuitous ARP request for Addr.
 type SendARP struct {
 	Interface string

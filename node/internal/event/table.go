@@ -23,8 +23,23 @@ type RecoveredServices struct {
 	Down []ProbeID
 }
 
+// Unprogrammed tells the elector that IPVS has connections whose services the checker worker has yet to install. No
+// instance begins an election meanwhile.
+type Unprogrammed struct{ Yes bool }
+
+func (Unprogrammed) event() {}
+
 // TableRead answers ReadTable.
-type TableRead struct{ Table ipvs.Table }
+type TableRead struct {
+	Table ipvs.Table
+	// The other fields describe the kernel as the worker found it, and count only in the first TableRead.
+
+	// HasConnections says that the kernel has connections, perhaps of services that have been removed.
+	HasConnections bool
+	// ExpiryFixed says that net.ipv4.vs.expire_nodest_conn is not the worker's to choose: an administrator has turned
+	// it on, or it cannot be written.
+	ExpiryFixed bool
+}
 
 // TableFailed says that reading or changing the IPVS table failed. Missing means that the kernel has no
 // IPVS at all.

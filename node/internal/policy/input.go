@@ -76,6 +76,9 @@ type Contest struct {
 	Shared bool
 	// Weakened says that the owner wants to leave, or that its priority has fallen and it has not said why.
 	Weakened bool
+	// Steady says that the owner is a member whose priority no tracker can lower. It would stop its adverts if it failed,
+	// so they vouch for it even if it does not answer.
+	Steady   bool
 	WaitOver bool // flows_wait has passed since a preemption was first prevented
 	Bounded  bool // the file sets flows_wait
 }

@@ -121,11 +121,13 @@ func (c *Contest) owner() *fitness.Facts {
 func (c *Contest) failsClients() bool { return fitness.Judge(&c.Own, c.owner()).FailsClients() }
 
 // protectsOwner reports whether the owner keeps the VIP because this director is not known to be as fit. Only the
-// owner's own word that it is healthy can make that last.
+// owner's own word that it is healthy can make that last: its answer, or the adverts of a steady owner.
 func (c *Contest) protectsOwner(a fitness.Answer) bool {
 	switch {
 	case a.Verdict == fitness.Fit, c.Weakened:
 		return false
+	case c.owner() == nil && c.Steady && c.unsynced() && !c.Bounded: // as behind a blocked cluster port
+		return true
 	case c.owner() == nil: // it may be failing, which is worse than a minor fault here
 		minor := a.Reason == fitness.CheckFails || a.Reason == fitness.LacksServer
 		return !c.WaitOver && (!minor || c.unsynced())

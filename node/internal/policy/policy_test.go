@@ -64,6 +64,7 @@ func noServer(in *Input)     { in.Contest.Own.Servers = someName }
 func waitOver(in *Input)     { in.Contest.WaitOver = true }
 func explicitWait(in *Input) { in.Contest.Bounded = true }
 func weakened(in *Input)     { in.Contest.Weakened = true }
+func steadyOwner(in *Input)  { in.Contest.Steady = true }
 func newDoubt(in *Input)     { in.Director.UnconfirmedSince = now }
 
 func ownerHas(f fitness.Facts) fact {
@@ -176,6 +177,8 @@ func TestPrecedence(t *testing.T) {
 		{"crash loop", []fact{crashLoop}, crashed},
 		{"initial sync", []fact{syncPending}, unsynced},
 		{"a silent owner is protected for a while", []fact{syncPending, waitOver}, ""},
+		{"a steady owner's adverts vouch for it", []fact{syncPending, waitOver, steadyOwner}, unsynced},
+		{"flows_wait over a steady owner", []fact{syncPending, waitOver, steadyOwner, explicitWait}, ""},
 		{"a healthy owner is protected for ever", []fact{syncPending, waitOver, healthyOwner}, unsynced},
 		{"flows_wait over a healthy owner", []fact{syncPending, waitOver, healthyOwner, explicitWait}, ""},
 		{"flows_wait is only about connections", []fact{noService, waitOver, healthyOwner, explicitWait},

@@ -108,8 +108,11 @@ func (k *Kernel) SetTimeouts(t ipvs.Timeouts) { k.useIPVS().timeouts = t }
 // Packets returns how many packets IPVS has forwarded for each VIP.
 func (k *Kernel) Packets() map[netip.Addr]uint64 { return maps.Clone(k.useIPVS().packets) }
 
-// ReadIPVS returns a copy of the IPVS table.
-func (k *Kernel) ReadIPVS() ipvs.Table { return k.useIPVS().table.Clone() }
+// ReadIPVS returns a copy of the IPVS table, with the connection counters of its real servers.
+func (k *Kernel) ReadIPVS() ipvs.Table { return k.withCounters(k.useIPVS().table.Clone()) }
+
+// HasConnections reports whether IPVS has any connection.
+func (k *Kernel) HasConnections() bool { return len(k.useIPVS().conns) > 0 }
 
 // CountIPVS returns the number of IPv4 services, and whether one service exists.
 func (k *Kernel) CountIPVS(one ipvs.Key) (services int, found bool) {

@@ -127,13 +127,17 @@ func (k *Kernel) Dump() (entries []byte, count int) {
 
 // Counters returns services with the connection counters of their real servers.
 func (k *Kernel) Counters(services []ipvs.Key) (ipvs.Table, error) {
+	unwanted := func(e ipvs.Entry) bool { return !slices.Contains(services, e.Service.Key) }
+	return k.withCounters(slices.DeleteFunc(k.useIPVS().table.Clone(), unwanted)), nil
+}
+
+func (k *Kernel) withCounters(table ipvs.Table) ipvs.Table {
 	l, templates := k.useIPVS(), map[destKey]uint32{}
 	for key, t := range l.templates {
 		if k.now() < t.until {
 			templates[destKey{key.service, t.dest}]++
 		}
 	}
-	table := slices.DeleteFunc(l.table.Clone(), func(e ipvs.Entry) bool { return !slices.Contains(services, e.Service.Key) })
 	for _, e := range table {
 		for at := range e.Destinations {
 			d := &e.Destinations[at]
@@ -142,7 +146,7 @@ func (k *Kernel) Counters(services []ipvs.Key) (ipvs.Table, error) {
 			d.ActiveConns, d.InactiveConns, d.PersistentConns = uint32(n.active), uint32(n.inactive), templates[key]
 		}
 	}
-	return table, nil
+	return table
 }
 
 func sortedConns(l *ipvsState) []connKey {

@@ -75,9 +75,10 @@ type Kernel struct {
 
 	nftables  bool
 	fence     fence
-	refused   []netip.Addr // no_accept
-	dropsVRRP bool         // outgoing adverts are dropped
-	closed    bool         // all incoming IP packets are dropped
+	refused   []netip.Addr                 // no_accept
+	noResets  map[netip.Addr]time.Duration // until when
+	dropsVRRP bool                         // outgoing adverts are dropped
+	closed    bool                         // all incoming IP packets are dropped
 
 	server      bool
 	ports       map[uint16]serving       // port 0 stands for all that are not listed
@@ -108,6 +109,7 @@ func (nw *Network) Attach(c Config, user Userspace) *Kernel {
 // Boot starts the kernel with only its own addresses.
 func (k *Kernel) Boot() {
 	k.on, k.drops, k.ipID = true, map[string]uint64{}, 0
+	k.noResets = nil
 	k.refused, k.paths, k.lvs, k.dials, k.localRoutes = nil, nil, nil, nil, nil
 	k.fence = fence{wait: k.fence.wait + 1}
 	for _, n := range k.nics {

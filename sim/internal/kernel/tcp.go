@@ -175,6 +175,16 @@ func (c *Conn) input(t wire.TCP, data []byte) {
 	}
 }
 
+// SuppressResets drops the resets that this host would send from some addresses, for a while.
+func (k *Kernel) SuppressResets(addrs []netip.Addr, d time.Duration) {
+	if k.noResets == nil {
+		k.noResets = map[netip.Addr]time.Duration{}
+	}
+	for _, a := range addrs {
+		k.noResets[a] = max(k.noResets[a], k.now()+d)
+	}
+}
+
 // inputTCP delivers a segment that IPVS did not take, to an outgoing connection or to the server.
 func (k *Kernel) inputTCP(n *NIC, f *wire.Frame) {
 	t, data, err := wire.ParseTCP(f.IP.Src, f.IP.Dst, f.Payload)
@@ -198,6 +208,9 @@ func (k *Kernel) inputTCP(n *NIC, f *wire.Frame) {
 		return
 	case state == ServerDown:
 		k.drops["server down"]++
+		return
+	case state == ServerRefuse && k.now() < k.noResets[to.Addr()]:
+		k.drops["reset suppressed"]++
 		return
 	case state == ServerRefuse:
 		out = wire.TCP{Ack: t.Seq + 1, Flags: wire.RST | wire.ACK}

@@ -41,6 +41,7 @@ func (w *worker) Act(a node.Action) {
 		w.table.Count(a)
 	case node.TuneIPVS:
 		w.table.Tune(a)
+		w.programs = !a.Restore && !a.KeepConnections
 	case node.ApplyOps:
 		w.table.Apply(a.Ops)
 	case node.OrderDestinations:

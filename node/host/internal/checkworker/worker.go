@@ -12,6 +12,7 @@ import (
 	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/internal/rules/pathcheck"
+	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/host/beside"
 	"quorate/node/host/bfd"
@@ -62,11 +63,14 @@ type worker struct {
 	bgp        bgp
 	checkpoint node.RememberServices
 	unsaved    bool // checkpoint is newer than its file
-	reached    numbers.Board
-	bfd        *bfd.Sessions // nil if the vrrp worker runs the sessions
-	files      loop.TrackFiles
-	notifiers  *loop.Notifiers
-	snmp       loop.SNMP
+	// programs says that the machine has planned its services, and marked that the vrrp worker has been told so.
+	programs, marked bool
+
+	reached   numbers.Board
+	bfd       *bfd.Sessions // nil if the vrrp worker runs the sessions
+	files     loop.TrackFiles
+	notifiers *loop.Notifiers
+	snmp      loop.SNMP
 
 	trackers, addresses, uplinks, vipWatch loop.Task
 
@@ -194,6 +198,9 @@ func (w *worker) Conditions(now time.Duration) []node.Condition {
 // Stopping prepares for the machine's shutdown.
 func (w *worker) Stopping() {
 	w.withdrawRoutes()
+	if w.programs {
+		w.markProgrammed(false)
+	}
 	others, _ := beside.Balancers(w.loop.Current())
 	w.loop.Step(node.Shared{With: string(others)})
 }
@@ -220,8 +227,21 @@ func (*worker) Reported(node.Entry) {}
 // BeforeTick does nothing: probe results arrive through the inbox.
 func (*worker) BeforeTick() {}
 
-// AfterStep starts the probes of this step.
-func (w *worker) AfterStep() { w.prober.flush() }
+// AfterStep starts the probes of this step, and tells the vrrp worker when the first plan has been applied.
+func (w *worker) AfterStep() {
+	w.prober.flush()
+	if w.programs && !w.marked {
+		w.markProgrammed(true)
+	}
+}
+
+// markProgrammed takes effect after the queued changes of the table.
+func (w *worker) markProgrammed(programmed bool) {
+	if w.marked = true; w.cfg.RunDir != "" {
+		// Without the file, a restarted daemon only begins its elections later.
+		w.table.Do(func(ipvs.Backend) { _ = checkpoint.SetProgrammed(w.cfg.RunDir, programmed) })
+	}
+}
 
 // Housekeep does the periodic work.
 func (w *worker) Housekeep() {

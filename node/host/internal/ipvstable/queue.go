@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorate/internal/base/nowait"
@@ -26,8 +27,10 @@ type Queue struct {
 	done   chan struct{}
 	b      ipvs.Backend // of the working goroutine
 
-	lastDeletion time.Time // of a service or destination; used by the working goroutine only
-	meter        meter     // used by the working goroutine only
+	lastDeletion   time.Time   // of a service or destination; used by the working goroutine only
+	surveyed       bool        // the table has been read once; used by the working goroutine only
+	hadConnections atomic.Bool // at that first reading
+	meter          meter       // used by the working goroutine only
 }
 
 type job struct {
@@ -56,6 +59,9 @@ func New(cfg Config) *Queue {
 	return q
 }
 
+// HadConnections reports whether the kernel had connections at the first Read.
+func (q *Queue) HadConnections() bool { return q.hadConnections.Load() }
+
 // Tuned reports whether a previous worker has left a sysctl changed. Call it before queueing jobs.
 func (q *Queue) Tuned(sysctl string) bool { return q.tuning.holds(sysctl) }
 
@@ -63,7 +69,13 @@ func (q *Queue) Tuned(sysctl string) bool { return q.tuning.holds(sysctl) }
 func (q *Queue) Read() {
 	q.call(func(b ipvs.Backend) (node.Event, error) {
 		t, err := b.Table()
-		return node.TableRead{Table: t}, err
+		ev := node.TableRead{Table: t}
+		if err == nil && !q.surveyed {
+			q.surveyed = true
+			ev.HasConnections, ev.ExpiryFixed = q.tuning.hasConnections(), q.tuning.expiryFixed()
+			q.hadConnections.Store(ev.HasConnections)
+		}
+		return ev, err
 	})
 }
 

@@ -115,6 +115,11 @@ func (t *tuning) holds(name string) bool {
 	return slices.ContainsFunc(t.kept.Sysctls, func(k sysctlBefore) bool { return k.Name == name })
 }
 
+// hasSet reports whether clusterd has changed a sysctl to the value that v wants.
+func (t *tuning) hasSet(v node.Sysctl) bool {
+	return slices.ContainsFunc(t.kept.Sysctls, func(k sysctlBefore) bool { return k.Name == v.Name && k.Set == v.Want })
+}
+
 // setTimeouts sets the configured timeouts and restores the others.
 func (t *tuning) setTimeouts(b ipvs.Backend, want ipvs.Timeouts) error {
 	if want == (ipvs.Timeouts{}) {
@@ -157,11 +162,13 @@ func (t *tuning) file(name string) string {
 }
 
 // setSysctls sets each sysctl only once, so that an operator's later change stays. It restores those
-// that are no longer listed.
+// that are no longer listed, or are listed with another value.
 func (t *tuning) setSysctls(list []node.Sysctl) error {
-	errs := []error{t.restoreSysctls(func(name string) bool {
-		return !slices.ContainsFunc(list, func(v node.Sysctl) bool { return v.Name == name })
-	})}
+	stays := map[string]bool{}
+	for _, v := range list {
+		stays[v.Name] = t.hasSet(v)
+	}
+	errs := []error{t.restoreSysctls(func(name string) bool { return !stays[name] })}
 	for _, v := range list {
 		if !t.holds(v.Name) {
 			errs = append(errs, t.setSysctl(v))

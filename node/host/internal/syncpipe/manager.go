@@ -181,14 +181,6 @@ func (k *syncConns) Dump(ctx context.Context, take func([]byte, int)) error {
 	return k.in(func() error { return kernel.Dump(ctx, take) })
 }
 
-// Arrived keeps the kernel from resetting connections of VIPs that have just arrived.
-func (k *syncConns) Arrived(vips []netip.Addr) error {
-	return k.in(func() error { return kernel.Arrived(vips) })
-}
-
-// RemoveArrived undoes Arrived.
-func (k *syncConns) RemoveArrived() error { return k.in(kernel.RemoveArrived) }
-
 // Kick is the last user of the table, and closes it.
 func (k *syncConns) Kick(ctx context.Context) error {
 	return errors.Join(k.Sync.Kick(ctx, k.table), k.table.Close())
@@ -290,7 +282,7 @@ func (f *Manager) start() {
 // greeting returns the messages that a flows.Relay needs first.
 func (f *Manager) greeting(fresh bool) []supervisor.Flows {
 	h := *f.host
-	h.Fresh, h.Kept = fresh, fresh && f.kept
+	h.Fresh, h.Kept, h.HasConnections = fresh, fresh && f.kept, fresh && f.cfg.Table.HadConnections()
 	list := []supervisor.Flows{{Host: &h}}
 	if f.ready {
 		list = append(list, supervisor.Flows{Programmed: &flows.Programmed{}})
@@ -400,7 +392,7 @@ func (f *Manager) SetVIPs(moving, active []netip.Addr, here map[netip.Addr]bool)
 // Programmed records that the kernel has the services and real servers.
 func (f *Manager) Programmed(a node.Programmed) {
 	if f.ready = true; f.pipe != nil {
-		f.pipe.send(supervisor.Flows{Programmed: &flows.Programmed{VIPs: a.VIPs}})
+		f.pipe.send(supervisor.Flows{Programmed: &flows.Programmed{VIPs: a.VIPs, Servers: a.Servers}})
 	}
 }
 

@@ -47,8 +47,6 @@ type kernelConns interface {
 	Mark() (uint32, error)
 	Marked() uint32
 	Lost() (unread, garbled uint64)
-	Arrived(vips []netip.Addr) error // see kernel.Arrived
-	RemoveArrived() error
 	Close() error
 }
 
@@ -64,7 +62,6 @@ type pipe struct {
 	wake     chan struct{} // there is something to send
 	work     chan struct{} // there is something to inject
 	asked    chan struct{} // there is something to scan
-	came     chan struct{} // there are arrivals
 	second   chan struct{} // datagrams wants its tick
 	counts   chan countRequest
 
@@ -83,8 +80,7 @@ type pipe struct {
 	scan      uint64       // the ID of the wanted scan; 0: none
 	count     *flows.Count // follows injects
 	datagrams datagrams
-	probes    []probe      // the oldest first
-	arrivals  []netip.Addr // see suppressResets
+	probes    []probe // the oldest first
 
 	resumption resumption
 }
@@ -101,8 +97,16 @@ const (
 
 func newPipe(conn *supervisor.Conn, c kernelConns) *pipe {
 	return &pipe{conn: conn, conns: c, wake: make(chan struct{}, 1), work: make(chan struct{}, 1),
-		asked: make(chan struct{}, 1), came: make(chan struct{}, 1), ended: make(chan struct{}),
+		asked: make(chan struct{}, 1), ended: make(chan struct{}),
 		second: make(chan struct{}, 1), counts: make(chan countRequest, 1), dropped: map[string]uint64{}}
+}
+
+// arrived drops the buffered entries of VIPs that have moved to this host, because another director has updated those
+// connections since.
+func (p *pipe) arrived(vips []netip.Addr) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.heard.forget(vips)
 }
 
 // run starts the pipe. It calls broke if the pipe fails.
@@ -111,7 +115,7 @@ func (p *pipe) run(bg context.Context, broke func(*pipe, error)) {
 	p.end = cancel
 	var wg sync.WaitGroup
 	for _, f := range []func(context.Context) error{p.read, p.inject, p.write, p.scans,
-		p.suppressResets, p.readCounters, p.conns.Kick} {
+		p.readCounters, p.conns.Kick} {
 		wg.Go(func() {
 			if err := f(ctx); ctx.Err() == nil {
 				cancel()

@@ -27,7 +27,6 @@ type fakeConns struct {
 	dumpTime time.Duration
 
 	marks, marked atomic.Uint32
-	suppresses    atomic.Bool
 }
 
 func (f *fakeConns) Read(b []byte) ([]byte, int, error) {
@@ -57,16 +56,6 @@ func (f *fakeConns) Counters([]ipvs.Key) (ipvs.Table, error) { return nil, nil }
 func (f *fakeConns) Mark() (uint32, error) { return f.marks.Add(1), nil }
 
 func (f *fakeConns) Marked() uint32 { return f.marked.Load() }
-
-func (f *fakeConns) Arrived([]netip.Addr) error {
-	f.suppresses.Store(true)
-	return nil
-}
-
-func (f *fakeConns) RemoveArrived() error {
-	f.suppresses.Store(false)
-	return nil
-}
 
 func (f *fakeConns) Lost() (unread, garbled uint64) { return 7, 0 }
 

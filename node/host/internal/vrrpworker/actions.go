@@ -66,6 +66,8 @@ func (w *worker) Act(a node.Action) {
 		}
 	case node.SendARP:
 		w.sendFrame(w.install.Announce, a.Interface, a.Addr)
+	case node.SuppressResets:
+		w.suppressResets(a)
 	case node.Remember:
 		if w.checkpoint != nil {
 			w.checkpoint.MarkDirty()

@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"sync"
 
+	"quorate/internal/base/ownaddr"
 	"quorate/node"
 	"quorate/node/host/bfd"
-	"quorate/node/host/internal/ownaddr"
 	"quorate/node/host/internal/reach"
 	"quorate/node/host/internal/verdicts"
 	"quorate/node/host/proc"

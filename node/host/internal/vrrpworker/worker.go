@@ -12,6 +12,7 @@ import (
 	"quorate/config"
 	"quorate/internal/base/nowait"
 	"quorate/internal/program/dropin"
+	"quorate/ipvs/kernel"
 	"quorate/node"
 	"quorate/node/host/bfd"
 	"quorate/node/host/clock"
@@ -23,6 +24,7 @@ import (
 	"quorate/node/host/internal/neigh"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/report"
+	"quorate/node/host/internal/resets"
 	"quorate/node/host/internal/syncdaemon"
 	"quorate/node/host/internal/verdicts"
 	"quorate/node/host/keepalived"
@@ -71,6 +73,7 @@ type worker struct {
 	paths          *rtnetlink.PathWatch // nil until there is a route or rule
 	sysctlsChecked time.Time
 	fence          *fencing.Fencer
+	resets         *resets.Suppressor
 	checkpoint     *checkpoint.VIPs // nil without a run directory
 	sync           *syncdaemon.Manager
 	usesVRRP       bool // this daemon has or had instances
@@ -101,6 +104,7 @@ func newWorker(cfg Config) *worker {
 	w.peers = peers{conn: cfg.Conn, post: w.loop.Post,
 		index: func(name string) int { return w.iface(name).state.Index }}
 	w.vips.Store(&map[netip.Addr]bool{})
+	w.resets = resets.New(resets.Rules{Set: kernel.SetArrived, Remove: kernel.RemoveArrived})
 	w.sync = syncdaemon.New(syncdaemon.Config{Log: cfg.Log, Open: cfg.OpenIPVS, Do: w.loop.Do,
 		Done: func(r syncdaemon.Result) { w.report.SetError("lvs_sync_daemon", r.Err) }})
 	return w
@@ -233,6 +237,7 @@ func (w *worker) syncSuspended(step func(node.Event)) {
 
 // Start opens the worker's resources and starts its goroutines.
 func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
+	wg.Go(func() { w.runResets(bg) })
 	var save func([]node.Held) error
 	if w.checkpoint != nil {
 		save = w.checkpoint.Save
@@ -274,6 +279,7 @@ func (w *worker) Validate(old, next *config.Config) error { return checkInterfac
 // Configure applies a configuration to the host side.
 func (w *worker) Configure(c *config.Config) {
 	w.tellOthers(w.give, c)
+	w.awaitServices(c)
 	w.loop.Schedule(schedulingFor(c, w.lookout != nil && w.cfg.Generations != nil),
 		w.notifiers.Scripts.Spawn.Tid)
 	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.VRRP.V, w.mib, keepalived.MIBGlobal, keepalived.MIBVRRP)

@@ -1,0 +1,41 @@
+package elector
+
+import (
+	"net/netip"
+	"time"
+
+	"quorate/node/internal/event"
+	"quorate/vrrp"
+)
+
+// An owner resets each connection that its kernel does not know. While another director's connections are still on
+// their way, it suppresses those resets instead. The clients retransmit, and by then the connections are here.
+const (
+	// quietAfterTakeover covers the connections that were opened just before the VIP moved.
+	quietAfterTakeover = 2 * time.Second
+	// quietAfterSplit also covers the election of the store's leader, without which the other owner cannot report.
+	quietAfterSplit = 5 * time.Second
+)
+
+func (i *instance) suppressResets(e *Elector, a event.SuppressResets) {
+	cfg := e.generations.Running
+	if !e.sync.enabled || cfg == nil || !cfg.Cluster.Shares() || len(cfg.VirtualServers) == 0 {
+		return
+	}
+	for _, v := range i.vips() {
+		a.VIPs = append(a.VIPs, v.Prefix.Addr())
+	}
+	e.emit(a)
+}
+
+// expectConnectionsOf runs for each sign of a second owner, before this one announces the VIPs again. Only the first
+// sign of a period counts, so that a lasting conflict does not suppress resets for good.
+func (i *instance) expectConnectionsOf(e *Elector, other netip.Addr) {
+	if i.m.State() != vrrp.Master || e.now-i.m.Since() < i.cfg.AdvertInt.V/2 && i.tookOverOnPurpose() {
+		return
+	}
+	first := i.second.seen == 0 || e.now-i.second.seen > 2*i.cfg.AdvertInt.V
+	if i.second.seen = e.now; first && e.peers.Members.Name(other) != "" {
+		i.suppressResets(e, event.SuppressResets{For: quietAfterSplit, DelaysARP: true})
+	}
+}
