@@ -3,6 +3,7 @@ package netnstests
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -18,7 +19,14 @@ const ctlLimit = 3 * time.Minute
 func (w *world) stateDir(host string) string { return filepath.Join(w.dir, host, "state") }
 func (w *world) runDir(host string) string   { return filepath.Join(w.dir, host, "run") }
 func (w *world) socket(host string) string   { return filepath.Join(w.runDir(host), "ctl.sock") }
-func (w *world) address(host string) string  { return addresses[host] + ":" + clusterPort }
+
+// address returns where a host's cluster port listens.
+func (w *world) address(host string) string {
+	if w.clusterOnIPv6 {
+		return net.JoinHostPort(lanAddress(host, netip.IPv6Loopback()).String(), clusterPort)
+	}
+	return addresses[host] + ":" + clusterPort
+}
 
 // director returns the director on a host. It runs the programs of this tree, unless install has put others
 // on the host.

@@ -148,6 +148,13 @@ func (s *combinedSite) renderInstance(line func(string, ...any), f siteFile, v s
 	if v.routed {
 		line(" track_service {\n  bgp\n }")
 	}
+	if s.has(vipAsSource) && v.addr.Is4() && v.instance == "VI_A" { // an IPv6 VIP is preferred without a route
+		line(" virtual_routes {")
+		for _, host := range append(slices.Clone(f.directors), "w", "n1") {
+			line("  @^%s src %v %s/32 dev eth0", host, v.addr, addresses[host])
+		}
+		line(" }")
+	}
 	bits := v.addr.BitLen()
 	if !v.routed {
 		bits = map[bool]int{true: 24, false: 64}[v.addr.Is4()]

@@ -138,8 +138,24 @@ func (j *siteJudge) step(name string, p promise, do func()) {
 			j.judgeCause(v, p.causes)
 		}
 	}
+	if j.has(vipAsSource) {
+		j.judgeSources()
+	}
 	j.since, j.notified = end, len(notes)
 	j.reopen()
+}
+
+// judgeSources finds connections to members and etcd that leave from a VIP, and so would die with its next move.
+func (j *siteJudge) judgeSources() {
+	for _, d := range j.running() {
+		for _, v := range j.vips() {
+			filter := fmt.Sprintf("src [%v] and ( dport = :%s or dport = :2379 )", v.addr, clusterPort)
+			out, err := j.lab.Host(d).Command(j.ctx, "ss", "-Htn", "state", "established", filter).Output()
+			if j.check(err); len(out) > 0 {
+				j.violated("%s has connections from the VIP %v:\n%s", d, v.addr, out)
+			}
+		}
+	}
 }
 
 // anycastRoutes returns the router's next hops for the anycast VIPs. Connections break when they change.

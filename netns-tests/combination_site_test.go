@@ -56,7 +56,7 @@ func buildSite(t *testing.T, c combination, release string) *combinedSite {
 	s := &combinedSite{world: openWorld(t, netns.Options{IPv6: !c.has(ipv4Only)}), combination: c,
 		file: siteFile{directors: []string{"d1", "d2"}}, stopServing: map[string]func(){}, down: map[string]bool{}}
 	s.check(s.stop()) // a capture of many minutes would fill the memory
-	s.stop = nil
+	s.stop, s.clusterOnIPv6 = nil, c.has(vipAsSource) && c.has(ipv6Only)
 	if c.has(memberTrio) {
 		s.file.directors = append(s.file.directors, "d3")
 	}

@@ -70,6 +70,7 @@ var seconds = map[string]time.Duration{
 	"TestSyncOverTime":                    140, "TestSyncOfTrio": 110, "TestSyncIsMeasured": 120, "TestSyncOfExistingTable": 70,
 	"TestSyncOfLargeTableRestarts": 90, "TestSyncInMixedPairWithLastRelease": 45,
 	"TestFitnessWithoutEtcd": 130, "TestServingBesideKeepalived": 90, "TestCableReturns": 80, "TestSyncInMixedPair": 45,
+	"TestCutsOnIPVS": 60, "TestOtherCutsOnIPVS": 300, "TestDeadServersAreReleased": 70, "TestBootWithBlockedClusterPort": 80,
 	"TestFromOneHostToThree": 190, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
 	"TestECMPConnections/sequence-frr": 100, "TestECMPHealth/cuts-bird": 80, "TestECMPShares/2-bird": 60,
 	"TestECMPWithoutSync/control-bird": 60, "TestECMPOwnerWithNAT/power-frr": 40,

@@ -30,14 +30,14 @@ func TestNoConnectionLeavesFromVIP(t *testing.T) {
 			occupy(t, inNamespaces, estimate(t))
 			addr := netip.MustParsePrefix(c.prefix).Addr()
 			w := openWorld(t, netns.Options{IPv6: addr.Is6()}, "d1", "d2", "n1")
-			at := func(host string, port uint16) string { return netip.AddrPortFrom(lanAddress(host, addr), port).String() }
+			at := func(host string, port uint16) string {
+				return netip.AddrPortFrom(lanAddress(host, addr), port).String()
+			}
+			w.clusterOnIPv6 = addr.Is6()
 			directors := []lab.Director{w.director("d1"), w.director("d2")}
-			for i, host := range []string{"d1", "d2", "n1"} {
+			for _, host := range []string{"d1", "d2", "n1"} {
 				if addr.Is6() {
 					w.sh(host, fmt.Sprintf("ip address add %v/64 dev eth0 nodad", lanAddress(host, addr)))
-				}
-				if i < len(directors) {
-					directors[i].Address = at(host, 8377)
 				}
 			}
 			// d1 owns the VIP before d2 joins. Nothing listens for the webhook or the mail: the attempts show the source.

@@ -50,6 +50,8 @@ type world struct {
 
 	kernel oldkernel.Kernel // that start simulates; empty: none
 
+	clusterOnIPv6 bool // see address
+
 	blameless bool // the test failed in another lab, so this one's logs are not shown
 }
 
