@@ -213,6 +213,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "7297d747", tokens: true, rs: true, users: true, schema: 8, variables: true, checks: true},
 		{commit: "05ac1fe3", tokens: true, rs: true, users: true, schema: 9, variables: true, checks: true},
 		{commit: "e3c885d8", tokens: true, rs: true, users: true, schema: 9, variables: true, checks: true},
+		{commit: "cf5a36d3", tokens: true, rs: true, users: true, schema: 10, variables: true, checks: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
