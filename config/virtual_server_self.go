@@ -12,8 +12,8 @@ func (d *decoder) checkSelfServing(v *VirtualServer) {
 		isSource := func(c *Check) bool { return c.BindTo.V == r.Addr.V }
 		if r.LBKind.V != "NAT" && !r.Addr.V.IsLoopback() && slices.ContainsFunc(r.Checks, isSource) {
 			d.Warnf(v.Pos, "director-is-server", "owner_only", "add to this virtual_server: owner_only",
-				"a real server of virtual_server %s is a director itself. As a backup, it balances the connections "+
-					"that it gets a second time, so some clients cannot connect", v)
+				"real server %v of virtual_server %s is a director itself. As a backup, it balances the connections "+
+					"that it gets a second time, so some clients cannot connect", r.Addr.V, v)
 			return
 		}
 	}
