@@ -52,6 +52,7 @@ func TestKernelFailover(t *testing.T) {
 			l.healthy()
 			l.onlyAnswerer("d1")
 			l.openConnections()
+			l.shortSplit()
 
 			t.Log("killing the daemon of d1")
 			l.kill("d1")
@@ -328,4 +329,42 @@ func (l *kernelLab) connectionsWork() {
 	if l.ipvs {
 		l.Logf("%d connections work", len(l.conns))
 	}
+}
+
+// shortSplit separates d1 from the other directors for less than the master-down interval, so that keepalived would
+// move nothing. A busy connection that only d1 knows must survive the fast takeover and the healing.
+func (l *kernelLab) shortSplit() {
+	l.Helper()
+	if !l.ipvs {
+		return
+	}
+	isolate := func(on bool) {
+		hosttest.Must(l.t, l.lab.Switch().Do(func() error {
+			for _, name := range []string{"d1", "d2", "d3"} {
+				port, err := netlink.LinkByName(name)
+				if err == nil {
+					err = netlink.LinkSetIsolated(port, on)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		}))
+	}
+	isolate(true)
+	l.conns = append(l.conns, l.connect("client", vip))
+	healed := make(chan struct{})
+	time.AfterFunc(2500*time.Millisecond, func() {
+		isolate(false)
+		close(healed)
+	})
+	for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
+		l.connectionsWork()
+	}
+	<-healed
+	time.Sleep(10 * time.Second) // the successor's priority is raised for a few seconds
+	l.ownsAll("d1", "d1", "d2", "d3")
+	l.healthy()
+	l.connectionsWork()
 }

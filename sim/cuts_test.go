@@ -21,7 +21,7 @@ func cutTimes() []time.Duration {
 	if testenv.Soak() {
 		return []time.Duration{time.Second + time.Duration(testenv.SoakSeeds(7919)%30_000)*time.Millisecond}
 	}
-	return []time.Duration{2 * time.Second, 5 * time.Second, 20 * time.Second}
+	return []time.Duration{3 * time.Second, 5 * time.Second, 20 * time.Second}
 }
 
 var cutServers, cutClients = []string{"rs1", "rs2"}, []string{"c1", "c2"}
@@ -161,6 +161,8 @@ func playCut(t *testing.T, s cutSite, c cut, lasts time.Duration, keepalived boo
 	r.wait(9 * time.Second)
 	r.open("before")
 	r.wait(time.Second)
+	r.conns = append(r.conns, openCutConns(r.s.w.Host(cutClients[0]), "last")...)
+	r.wait(70 * time.Millisecond) // too short for either program's sync
 	for _, line := range c.make {
 		r.do(line, "")
 	}

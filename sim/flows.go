@@ -119,8 +119,27 @@ func (d *daemon) tellMoving(fresh, kept bool) {
 		slices.Equal(ev.Active, f.host.Active) {
 		return
 	}
+	left := slices.DeleteFunc(slices.Clone(f.host.Here), func(a netip.Addr) bool { return slices.Contains(ev.Here, a) })
+	if len(left) > 0 && !fresh {
+		d.reportHalfOpen(left)
+	}
 	f.host = ev
 	f.feed(ev)
+}
+
+// reportHalfOpen is the checker worker's search after VIPs have left. The kernel would report those connections only at
+// their next packet, which goes to the next owner.
+func (d *daemon) reportHalfOpen(vips []netip.Addr) {
+	var half []byte
+	n, m := 0, connsync.Entries(d.k.Dump())
+	for e := m.Next(); e != nil; e = m.Next() {
+		if e.Opens() && slices.Contains(vips, e.Virtual().Addr()) {
+			half, n = connsync.AppendEntry(half, e), n+1
+		}
+	}
+	if n > 0 {
+		d.heard(half, n)
+	}
 }
 
 // heard takes what the kernel says.

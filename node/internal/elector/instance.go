@@ -390,6 +390,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		i.host.announced = e.now
 		i.announce(e, i.all, a.Repeat) // including the host's own addresses
 	case vrrp.Transition:
+		i.expectOldOwner(e, a)
 		i.transition(e, a)
 	case vrrp.Note:
 		i.note(e, a)

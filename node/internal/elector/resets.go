@@ -28,6 +28,14 @@ func (i *instance) suppressResets(e *Elector, a event.SuppressResets) {
 	e.emit(a)
 }
 
+// expectOldOwner prolongs the suppression after a fast takeover. The old owner may only be cut off, and bring its newest
+// connections when it returns. Plain VRRP keeps those through any cut that is shorter than the master-down interval.
+func (i *instance) expectOldOwner(e *Elector, t vrrp.Transition) {
+	if t.To == vrrp.Master && t.Facts.Case == vrrp.CaseNoPing {
+		i.suppressResets(e, event.SuppressResets{For: i.m.MasterDownInterval() + i.cfg.AdvertInt.V})
+	}
+}
+
 // expectConnectionsOf runs for each sign of a second owner, before this one announces the VIPs again. Only the first
 // sign of a period counts, so that a lasting conflict does not suppress resets for good.
 func (i *instance) expectConnectionsOf(e *Elector, other netip.Addr) {

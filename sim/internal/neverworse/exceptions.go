@@ -59,22 +59,27 @@ const syncDelay = 130 * time.Millisecond
 const syncRecovery = 3 * time.Second
 
 // unsyncedConnections counts broken connections that were opened too late to be synchronized: during
-// a disturbance, just before it, or before sync had recovered from it or from a takeover. Standalone
-// directors synchronize nothing, so any connection counts if plain VRRP moved the VIP too.
+// a disturbance, just before it, or before sync had recovered from it or from a takeover. One fault
+// that ends excuses none, because the old owner then hands them over. Standalone directors
+// synchronize nothing, so any connection counts if plain VRRP moved the VIP too.
 func (c comparison) unsyncedConnections(k cost) int64 {
 	if k.kind != costConnection {
 		return 0
 	}
 	l := c.ours.loadOf(k)
+	_, twoFaults := c.ours.secondFault()
 	for _, conn := range l.Broken {
-		for met, to := range l.periods {
-			if conn.Slot == k.slot && met.Disturbed && conn.Opened >= met.From-l.Every-syncDelay &&
-				conn.Opened <= to+syncRecovery {
-				return 1
-			}
+		if conn.Slot != k.slot {
+			continue
 		}
-		standalone := len(c.ours.Pushed) == 0 && c.plain.tookOver(conn.Opened, conn.Broke)
-		if conn.Slot == k.slot && (standalone || c.ours.tookOver(conn.Opened-syncRecovery, conn.Opened)) {
+		if standalone := len(c.ours.Pushed) == 0; standalone && c.plain.tookOver(conn.Opened, conn.Broke) {
+			return 1
+		}
+		late := c.ours.tookOver(conn.Opened-syncRecovery, conn.Opened)
+		for met, to := range l.periods {
+			late = late || met.Disturbed && conn.Opened >= met.From-l.Every-syncDelay && conn.Opened <= to+syncRecovery
+		}
+		if late && (twoFaults || l.at(conn.Broke).Disturbed) {
 			return 1
 		}
 	}
@@ -134,7 +139,7 @@ func (c comparison) unheardMaster(k cost) int64 {
 		}
 	}
 	switch {
-	case k.kind == costMove, k.kind == costConnection:
+	case k.kind == costMove:
 		return 2 * int64(len(directors))
 	case k.kind == costOutage && len(directors) > 0:
 		if _, ok := c.ours.secondFault(); ok { // it may have swallowed the other master's announcement
@@ -146,10 +151,10 @@ func (c comparison) unheardMaster(k cost) int64 {
 	return 0
 }
 
-// blockedPings allows one move there and one back, with the connections that they break, for each
-// fast takeover that follows a cut of pings between directors whose adverts still pass.
+// blockedPings allows one move there and one back for each fast takeover that follows a cut of pings
+// between directors whose adverts still pass.
 func (c comparison) blockedPings(k cost) (n int64) {
-	if k.kind != costMove && k.kind != costConnection {
+	if k.kind != costMove {
 		return 0
 	}
 	for _, f := range c.ours.Faults {
@@ -333,7 +338,7 @@ func (c comparison) extraAnnouncements(k cost) int64 {
 	twoOwners := func(l *Load) bool {
 		return slices.ContainsFunc(l.Met, func(c Conditions) bool { return c.TwoOwners })
 	}
-	if (k.kind == costMove || k.kind == costConnection) && slices.ContainsFunc(c.ours.pingLoads(k), twoOwners) &&
+	if k.kind == costMove && slices.ContainsFunc(c.ours.pingLoads(k), twoOwners) &&
 		slices.ContainsFunc(c.plain.pingLoads(k), twoOwners) {
 		return 4
 	}
