@@ -100,7 +100,7 @@ func globalRules() []rule {
 		{block: G, keyword: "shared_checks", args: 1, note: sharedNote,
 			set: integer(2, 100, func(d *decoder) *Value[int] { return &d.cfg.Global.SharedChecks })},
 		{block: G, keyword: "lvs_expire_nodest_conn", args: 1, note: ours("lvs_expire_nodest_conn"),
-			set: choice(func(d *decoder) *Value[string] { return &d.cfg.Global.LVSExpireNoDest }, "auto", "on", "off")},
+			set: choice(func(d *decoder) *Value[string] { return &d.cfg.Global.LVSExpireNoDest }, "auto", "off", "on")},
 		{block: G, keyword: "vrrp_strict", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.VRRPStrict })},
 		{block: G, keyword: "vrrp_skip_check_adv_addr", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.SkipCheckAdvAddr })},
 		{block: G, keyword: "vrrp_check_unicast_src", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.CheckUnicastSrc })},
