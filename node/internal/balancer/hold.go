@@ -196,9 +196,12 @@ func (v *service) count(server int, t ipvs.Table) (n serverCount) {
 }
 
 // describe returns the detail of a server's status.
-func (r *server) describe() string {
-	if r.held {
+func (r *server) describe(up bool) string {
+	switch {
+	case !r.held:
+		return r.detail
+	case up:
 		return r.detail + "; it keeps its connections"
 	}
-	return r.detail
+	return r.detail + "; it may be only unreachable, so its connections are kept"
 }

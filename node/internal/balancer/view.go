@@ -201,7 +201,7 @@ func (s *Services) status(v *service, here func(netip.Addr) bool) ServiceStatus 
 		Added: int64(v.addedIn), Servers: make([]RealServerStatus, len(v.servers))}
 	for k, r := range each(v.servers) {
 		st := RealServerStatus{Server: r.name(), Weight: r.cfg.Weight.V, Up: v.pool.Up(k),
-			ChangedAt: r.changedAt, Detail: r.describe(), Added: int64(r.addedIn), Order: r.describeOverride(),
+			ChangedAt: r.changedAt, Detail: r.describe(v.pool.Up(k)), Added: int64(r.addedIn), Order: r.describeOverride(),
 			Taken: r.override.TakesOut(), Took: r.took, Misses: r.misses}
 		for _, c := range each(r.checks) {
 			row.Patience = max(row.Patience, detectionTime(c.cfg))
