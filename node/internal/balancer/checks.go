@@ -30,7 +30,6 @@ type checks struct {
 func (cs *checks) remove(d *diff) {
 	for _, v := range d.removed {
 		cs.total -= len(v.checks)
-		v.replaced = true
 		for c := range checksOf(v) {
 			if c.skipped != nil {
 				cs.skipped--
@@ -147,6 +146,14 @@ func (cs *checks) fileChanged(services []*service, ev event.FileNumber) {
 		c.evidence = rejected // a failure is the word of whoever writes the file
 		c.m.Step(cs.out.now, res)
 		cs.settle(c)
+		cs.releaseIfDead(c)
+	}
+}
+
+// releaseIfDead ends a hold after a result that has not changed the verdict, but its reason.
+func (cs *checks) releaseIfDead(c *check) {
+	if r := c.server(); r.held && r.isDead() {
+		cs.pools.updateHolds(c.service)
 	}
 }
 
@@ -201,9 +208,8 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 	if !ev.OK && wasUp == c.m.Up() && c.cfg.LogAllFailures.V {
 		cs.out.Report(c.entry(event.EventCheckFailed, ev.Detail))
 	}
-	if cs.settle(c); r.held && r.isDead() { // the verdict has not changed, but its reason has
-		cs.pools.updateHolds(c.service)
-	}
+	cs.settle(c)
+	cs.releaseIfDead(c)
 }
 
 func (cs *checks) tick() {

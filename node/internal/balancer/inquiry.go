@@ -222,12 +222,18 @@ func (q *inquiries) missed(i *inquiry, director string) {
 	}
 }
 
-// conclude records evidence, unless the check has passed or been replaced meanwhile.
+// conclude records evidence, unless the check has passed meanwhile.
 func (q *inquiries) conclude(c *check, e evidence) {
-	if !c.service.replaced && c.isSilent() {
+	if c.isSilent() {
 		c.evidence = e
 		q.checks.pools.updateHolds(c.service)
 	}
+}
+
+// abandon ends all inquiries without evidence, because a configuration may replace their checks. New ones follow.
+func (q *inquiries) abandon() {
+	q.open = nil
+	clear(q.asides)
 }
 
 func (q *inquiries) end(i *inquiry) {

@@ -27,6 +27,7 @@ func (s *Services) configure(ev event.Configure) {
 	}
 
 	d := s.replaceServices(cfg)
+	s.inquiries.abandon()
 	s.checks.remove(d)
 	s.pools.remove(d)
 	s.assignFrontends(cfg.ServerGroups, d)
@@ -83,6 +84,7 @@ func (s *Services) configure(ev event.Configure) {
 		}
 	}
 	slices.SortFunc(s.pools.timed, fileOrder)
+	slices.SortFunc(s.pools.holds.services, fileOrder)
 	s.overrides.reconfigure(s.services, d)
 	if first {
 		s.pools.notifier.starting(slices.DeleteFunc(slices.Clone(s.services), s.joined.has))
@@ -212,7 +214,7 @@ func (a *addition) inheritServers() {
 	for k, r := range each(a.old.servers) {
 		index[r.endpoint()] = k
 	}
-	a.pool, a.oldIndex = a.old.pool, make([]int, len(a.servers))
+	a.pool, a.oldIndex, a.inquireAt = a.old.pool, make([]int, len(a.servers)), a.old.inquireAt
 	for k, r := range each(a.servers) {
 		a.oldIndex[k] = -1
 		if at, found := index[r.endpoint()]; found {

@@ -42,7 +42,6 @@ type service struct {
 	changed   bool // listed in pools.changed
 	timed     bool // listed in pools.timed
 	holding   bool // listed in holds.services
-	replaced  bool // it has left the configuration
 	unordered bool // due for an OrderDestinations
 }
 
