@@ -269,6 +269,9 @@ func TestStateFixtures(t *testing.T) {
 				if len(c.Cluster.Heal) > 0 != (tc.schema >= 9) {
 					t.Errorf("generation 3 has the heal lines %v", c.Cluster.Heal)
 				}
+				if got := c.Global.LVSExpireNoDest.V; (got == "off") != (tc.schema >= 10) {
+					t.Errorf("generation 3 has lvs_expire_nodest_conn %q", got)
+				}
 			}
 			if tc.tokens {
 				voters(t, joinReal(t, f.read("token"), "d4"), 4)

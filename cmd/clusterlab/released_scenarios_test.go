@@ -39,6 +39,8 @@ var remedies = map[string]remedy{
 	"dead-host":                {"`crash`", []string{"kill d1", "crash d1"}},
 	"owner-crash-ipv6":         {"`run 2s`", []string{"garp .*", "run 2s\n----\n\n$0"}},
 	"closed-firewall":          {"`filter d3 closed`", []string{"cut .* proto=.*", "filter d3 closed", "heal", "recover"}},
+	"removed-server": {"`global_defs { lvs_expire_nodest_conn on }`",
+		[]string{"conf .*", "$0\nglobal_defs { lvs_expire_nodest_conn on }"}},
 }
 
 const repository = "../.."
