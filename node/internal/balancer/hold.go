@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -12,8 +13,8 @@ import (
 // With net.ipv4.vs.expire_nodest_conn, the kernel ends the connections of a real server that leaves the table. That
 // releases the clients of a dead server at once. But a failed check may only mean that this director cannot reach the
 // server, and the sysctl applies to all servers alike. So a server that the pool takes out is held: it stays in the
-// table with weight 0 until its last connection has ended. It leaves at once only if an operator removed it, or on
-// evidence that the server itself has failed.
+// table with weight 0 until its last connection has ended, or for holds.limit. It leaves at once only if an operator
+// removed it, or on evidence that the server itself has failed.
 
 // evidence says why a check's failure is the server's own.
 type evidence uint8
@@ -40,6 +41,8 @@ const (
 	holdPoll      = 5 * time.Second
 	// pollPerServer lengthens both, so that reading a large table takes a small share of the time.
 	pollPerServer = 500 * time.Microsecond
+	// The kernel's default timeouts of an established connection and of a UDP flow.
+	defaultTCPTimeout, defaultUDPTimeout = 15 * time.Minute, 5 * time.Minute
 )
 
 // holds decides which real servers stay in the table for the sake of their connections.
@@ -49,6 +52,7 @@ type holds struct {
 
 	setting   config.Value[string] // lvs_expire_nodest_conn
 	usesDH    bool
+	timeouts  ipvs.Timeouts
 	hostFixed bool // see event.TableRead.ExpiryFixed
 	adopted   bool // the kernel's table has been read since the first configuration
 	services  []*service
@@ -74,6 +78,8 @@ func (h *holds) expiry() expiry {
 func (h *holds) configure(c *config.Config, d *diff) (changed bool) {
 	was := h.expiry()
 	h.setting = c.Global.LVSExpireNoDest
+	h.timeouts = ipvs.Timeouts{TCP: cmp.Or(c.Global.LVSTimeoutTCP.V, defaultTCPTimeout),
+		UDP: cmp.Or(c.Global.LVSTimeoutUDP.V, defaultUDPTimeout)}
 	h.usesDH = slices.ContainsFunc(c.VirtualServers, func(v *config.VirtualServer) bool { return v.LBAlgo.V == "dh" })
 	h.services = slices.DeleteFunc(h.services, d.removes)
 	return h.expiry() != was
@@ -88,7 +94,7 @@ func (h *holds) update(v *service) {
 		r.used = inPool || r.held
 		if r.held && !was {
 			h.readTableBy(h.out.now + firstHoldPoll + h.slowdown)
-			h.begun = append(h.begun, v)
+			h.begun, r.heldAt = append(h.begun, v), h.out.now
 		}
 		holding = holding || r.held
 	}
@@ -141,7 +147,16 @@ func (h *holds) adopt(services []*service, t ipvs.Table, hasConnections bool) {
 	}
 }
 
-// dropIdle stops holding the servers that have no connections in t, and returns their services.
+// limit is the longest hold. Under keepalived, the entries of a removed server expire after that time, even if their
+// clients keep sending. Those of a held server would not, so a UDP client could stay with a dead server for ever.
+func (h *holds) limit(v *service) time.Duration {
+	if slices.ContainsFunc(v.frontends, func(f ipvs.Service) bool { return f.Protocol != ipvs.UDP }) {
+		return h.timeouts.TCP
+	}
+	return h.timeouts.UDP
+}
+
+// dropIdle stops holding the servers that have no connections in t or have reached the limit, and returns their services.
 func (h *holds) dropIdle(t ipvs.Table) (changed []*service) {
 	servers := 0
 	for _, e := range t {
@@ -155,7 +170,8 @@ func (h *holds) dropIdle(t ipvs.Table) (changed []*service) {
 				continue
 			}
 			// A server with a weight was read before its hold was applied, and may have got clients since.
-			if n := v.count(k, t); n.hasServer && !n.hasWeight && n.entries == 0 {
+			n := v.count(k, t)
+			if idle := n.hasServer && !n.hasWeight && n.entries == 0; idle || h.out.now-r.heldAt >= h.limit(v) {
 				r.used, dropped = false, true
 			}
 		}

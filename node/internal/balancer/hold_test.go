@@ -222,8 +222,9 @@ func TestServerThatReturnsLate(t *testing.T) {
 
 func TestHoldEnds(t *testing.T) {
 	for name, end := range map[string]func(*holdSite){
-		"with the last connection": func(h *holdSite) { h.conns = 0 },
-		"when the server refuses":  func(h *holdSite) { h.replies = only(refuses) },
+		"with the last connection":          func(h *holdSite) { h.conns = 0 },
+		"after the timeout of a connection": func(h *holdSite) { h.run(defaultTCPTimeout - time.Minute) },
+		"when the server refuses":           func(h *holdSite) { h.replies = only(refuses) },
 	} {
 		h := newHoldSite(t, "", "rr", "d1")
 		h.replies = only(silence)

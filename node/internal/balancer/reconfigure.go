@@ -221,7 +221,7 @@ func (a *addition) inheritServers() {
 			old := &a.old.servers[at]
 			a.oldIndex[k] = at
 			r.override, r.drained, r.changedAt = old.override, old.drained, old.changedAt
-			r.unsure, r.used, r.held = old.unsure, old.used, old.held
+			r.unsure, r.used, r.held, r.heldAt = old.unsure, old.used, old.held, old.heldAt
 			r.hasFailed, r.took, r.checkedAt, r.misses = old.hasFailed, old.took, old.checkedAt, old.misses
 		}
 	}

@@ -57,6 +57,7 @@ type server struct {
 	checkedAt time.Duration      // when it ended
 	misses    uint32             // failed probes
 	addedIn   int32              // as service.addedIn
+	heldAt    time.Duration      // see held
 	port      uint16             // in the IPVS table
 	drained   bool               // its drain has ended and it has left the table
 	unsure    bool               // it starts as down, but keepalived may have notified that it is up
