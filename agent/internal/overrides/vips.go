@@ -20,6 +20,7 @@ import (
 	"quorate/internal/base/pulse"
 	"quorate/node"
 	"quorate/node/directors"
+	"quorate/vrrp"
 )
 
 // maxReason is the longest reason that the store accepts for an override.
@@ -74,6 +75,18 @@ func (s *Service) HandleMove(r *http.Request, req api.MoveRequest) (any, error) 
 	return answer, err
 }
 
+// firstAdvertWithin is how long a refusal waits for a backup that has just started. It covers the default advert_int.
+const firstAdvertWithin = 1500 * time.Millisecond
+
+// awaitsFirstAdvert reports whether a backup knows no owner yet, which makes it look deaf.
+func awaitsFirstAdvert(all directors.All) bool {
+	return slices.ContainsFunc(all.List, func(d directors.One) bool {
+		return slices.ContainsFunc(d.Instances, func(in node.InstanceStatus) bool {
+			return in.State == vrrp.Backup.String() && !in.Master.IsValid()
+		})
+	})
+}
+
 // move stores an override, unless it cannot take effect.
 func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveRequest,
 	o node.VIPOrder) (answer api.MoveAnswer, err error) {
@@ -90,6 +103,10 @@ func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveReques
 		next, moves, err := plan(all, req, o)
 		var no *directors.Refusal
 		switch {
+		case errors.As(err, &no) && awaitsFirstAdvert(all) && time.Since(began) < firstAdvertWithin &&
+			pulse.Sleep(ctx, 200*time.Millisecond):
+			all = s.directors(ctx)
+			continue
 		case errors.As(err, &no):
 			return answer, api.Errorf(api.CodeConflict, "%s", no.Why).WithHint("%s", no.Todo)
 		case len(next) > rules.MaxVIPOrders:
