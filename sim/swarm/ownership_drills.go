@@ -108,20 +108,28 @@ func (d *drill) deafMaster() {
 	d.say("expect owner=%s", d.master())
 }
 
+// syncOutage is longer than an owner suppresses resets after a split brain, and than a client then waits to retransmit.
+const syncOutage = 8 * time.Second
+
 // pausedMaster: connections that a successor accepts while the master's host or port pauses survive the
-// master's return, provided that the pause is too short for plain VRRP to replace the master.
+// master's return, provided that the pause is too short for plain VRRP to replace the master. They do
+// so even if the master cannot receive them.
 func (d *drill) pausedMaster() {
 	d.services, d.shuffle = true, false
 	d.start()
 	d.say([]string{"port-pause %[1]s %[2]v", "host-pause for=%[2]v %[1]s"}[d.below(2)], d.master(),
 		d.between(1200*time.Millisecond, 3*d.advert))
+	d.say("cut *>%s proto=raft", d.master())
 	d.run(700 * time.Millisecond)
 	d.say("load c2 10.0.0.100:80 keep every=100ms")
+	d.run(3*d.advert + syncOutage)
+	d.say("expect connections lost=0")
+	d.say("heal")
 	d.connectionsSurvive()
 }
 
 // stalledMaster: likewise when only the daemon hangs until it is replaced, and its cluster connections
-// need a moment to recover.
+// need a while to recover.
 func (d *drill) stalledMaster() {
 	d.services, d.shuffle = true, false
 	d.start()
@@ -131,7 +139,7 @@ func (d *drill) stalledMaster() {
 	d.say("load c2 10.0.0.100:80 keep every=100ms")
 	d.run(d.between(2*time.Second, 5*time.Second))
 	d.say("resume %s", d.master())
-	d.run(d.between(200*time.Millisecond, 800*time.Millisecond))
+	d.run(syncOutage + d.between(200*time.Millisecond, 800*time.Millisecond))
 	d.say("expect connections lost=0")
 	d.say("heal")
 	d.connectionsSurvive()
