@@ -93,7 +93,7 @@ type address struct {
 	since      time.Duration // it is here, or is not
 	earlier    time.Duration // the previous value of since
 	oldUntil   time.Duration // queued reports up to this time date from an earlier stay here; 0: none do
-	lostAt     time.Duration // somebody else has claimed it since; 0: nobody has
+	lostAt     time.Duration // when another director claimed it; 0: none has
 	claimedAt  time.Duration // by this director, and it has not got it yet
 	grantedAt  time.Duration // this director's last claim
 	handoverAt time.Duration // see handover.go; 0: there has been none since it left

@@ -92,8 +92,9 @@ func (r *Relay) lostByOwner(c *census, p *poolAudit, slack int, opened uint64) (
 	}
 	_, scanning := r.Scanning()
 	deficit := served + c.expected(0) - c.Active - slack - r.Waiting(netip.Addr{}) - int(opened/churnShare)
+	reliable := !c.Partial && !scanning && !r.Stalled()
 	switch {
-	case served == 0 || deficit <= 0 || c.Partial || scanning || r.Stalled():
+	case served == 0 || deficit <= 0 || !reliable:
 		p.deficitAt = 0
 		return 0, false
 	case p.deficitAt == 0:

@@ -71,7 +71,7 @@ func (r *Relay) claims() *claim {
 }
 
 // claimAt is when an address is claimed that is not settled. One that was here too briefly is
-// claimed all the same, to tell of its connections, unless there is a next owner already (but see handover.go).
+// still claimed, to report its connections. If it has a new owner, only a handover claims it (handover.go).
 func (r *Relay) claimAt(a *address) (at time.Duration, ok bool) {
 	if a.mine || !a.here && (!a.mayReport() || a.len() == 0) {
 		return 0, false

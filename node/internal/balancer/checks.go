@@ -143,7 +143,7 @@ func (cs *checks) fileChanged(services []*service, ev event.FileNumber) {
 		case n != 0:
 			res.Weight = checker.Weight{Adds: true, N: n}
 		}
-		c.evidence = rejected // a failure is the word of whoever writes the file
+		c.evidence = rejected // a failure in the file is deliberate, not a network fault
 		c.m.Step(cs.out.now, res)
 		cs.settle(c)
 		cs.releaseIfDead(c)

@@ -90,7 +90,8 @@ func (h *holds) update(v *service) {
 	mayHold, holding := h.expiry() == expireOnEvidence, false
 	for k, r := range each(v.servers) {
 		inPool, was := v.pool.Line(h.out.now, k).In, r.held
-		r.held = !inPool && r.used && mayHold && !r.removedByOperator() && !r.isDead()
+		leftWithConnections := !inPool && r.used
+		r.held = leftWithConnections && mayHold && !r.mustRelease()
 		r.used = inPool || r.held
 		if r.held && !was {
 			h.readTableBy(h.out.now + firstHoldPoll + h.slowdown)
@@ -107,6 +108,9 @@ func (h *holds) update(v *service) {
 		h.services = slices.DeleteFunc(h.services, func(o *service) bool { return o == v })
 	}
 }
+
+// mustRelease reports whether there is a reason to end the server's connections.
+func (r *server) mustRelease() bool { return r.removedByOperator() || r.isDead() }
 
 func (r *server) removedByOperator() bool {
 	return r.drained || poolOrder(r.override).Mode == checker.Maint

@@ -1,2 +1,2 @@
-// Package resets carries out event.SuppressResets beside the vrrp worker's event loop.
+// Package resets performs event.SuppressResets outside the vrrp worker's event loop.
 package resets

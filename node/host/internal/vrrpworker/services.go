@@ -19,8 +19,8 @@ const (
 // The kernel would reset each of those connections at its next packet to the VIP.
 func (w *worker) awaitServices(c *config.Config) {
 	first := w.loop.Current() == nil || len(w.loop.Current().Instances) == 0
-	if !first || len(c.VirtualServers) == 0 || w.cfg.RunDir == "" || checkpoint.Programmed(w.cfg.RunDir) ||
-		!ipvstable.HasOrphans() {
+	startsBalancing := first && len(c.VirtualServers) > 0 && w.cfg.RunDir != ""
+	if !startsBalancing || checkpoint.Programmed(w.cfg.RunDir) || !ipvstable.HasOrphans() {
 		return
 	}
 	w.give(event.Unprogrammed{Yes: true})
