@@ -52,6 +52,30 @@ func TestHandOver(t *testing.T) {
 	}
 }
 
+// Raft clears Progress.RecentActive once per election timeout. A leader that is closed before the next
+// answers arrive has a successor all the same.
+func TestHandOverWithHeartbeatsInFlight(t *testing.T) {
+	for ticks := range 100 {
+		l := newLab(t, 1)
+		l.stops = map[uint64]error{}
+		l.run(4 * time.Second)
+		old := l.leader()
+		for range ticks + 1 {
+			l.run(0)
+			due, _ := l.m[old-1].Deadline()
+			l.run(due - l.now)
+			l.m[old-1].Step(l.now, Tick{})
+			l.rest(old)
+		}
+		l.m[old-1].Step(l.now, Close{})
+		l.rest(old)
+		l.run(100 * time.Millisecond)
+		if next := l.leader(); next == 0 || next == old {
+			t.Fatalf("closed after %d ticks: %d leads after %d", ticks+1, next, old)
+		}
+	}
+}
+
 // TestLeaderProcessEnds: those who followed it elect another one at once, whoever notices first.
 // Who is wrong about it follows it again, and nobody else notices.
 func TestLeaderProcessEnds(t *testing.T) {

@@ -44,11 +44,10 @@ func (r *Replica) MayRemove(id uint64) error {
 		}
 		e.Stay++
 		stays, _ := r.roster.Find(o)
-		// Progress.RecentActive is false for a moment after each of raft's own looks at it.
-		switch s := r.sender(o); {
+		switch {
 		case o == r.cfg.Self.ID:
 			works++
-		case s == nil || s.heard == 0 || r.ticks-s.heard >= uint64(r.cfg.ElectionTicks):
+		case r.isSilent(o):
 			e.Silent = append(e.Silent, stays.Name)
 		case pr.State != tracker.StateReplicate || pr.Match+promoteLag < commit:
 			e.Behind = append(e.Behind, stays.Name)

@@ -365,7 +365,7 @@ func (r *Replica) transferLead() bool {
 // knows none.
 func (r *Replica) heir() (best, match uint64) {
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr tracker.Progress) {
-		if id == r.cfg.Self.ID || typ != raft.ProgressTypePeer || !pr.RecentActive {
+		if id == r.cfg.Self.ID || typ != raft.ProgressTypePeer || r.isSilent(id) {
 			return
 		}
 		if pr.Match > match || pr.Match == match && id < best {
@@ -373,6 +373,13 @@ func (r *Replica) heir() (best, match uint64) {
 		}
 	})
 	return best, match
+}
+
+// isSilent reports whether a member has sent nothing for an election timeout. Progress.RecentActive cannot
+// tell, because raft clears it once per timeout, and it stays false until the member's next answer.
+func (r *Replica) isSilent(id uint64) bool {
+	s := r.sender(id)
+	return s == nil || s.heard == 0 || r.ticks-s.heard >= uint64(r.cfg.ElectionTicks)
 }
 
 func (r *Replica) leaderChanged(to uint64) {
