@@ -170,12 +170,13 @@ func configured(es []node.Entry, e node.Entry) *node.Entry {
 	return found
 }
 
-// stoppedBy returns the configuration that stopped an instance, or nil. A worker logs that configuration
-// right afterwards; a worker that shuts down logs none.
+// stoppedBy returns the configuration that stopped an instance, or nil. The vrrp worker logs both with
+// one cause. Their times prove nothing, because a journal gives all entries of an earlier boot the same time
+// if the clock has gone back.
 func stoppedBy(es []node.Entry, stop node.Entry) *node.Entry {
 	return find(es, func(e node.Entry) bool {
-		after := e.Time.Sub(stop.Time)
-		return e.Node == stop.Node && e.Event == node.EventConfigApplied && !e.First && after >= 0 && after < time.Second
+		byVRRPWorker := e.Event == node.EventConfigApplied && e.Facts.Case != node.CaseChecker
+		return byVRRPWorker && !e.First && sameCause(e, stop)
 	})
 }
 
