@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -104,4 +105,27 @@ func TestWatch(t *testing.T) {
 	if !errors.Is(err, over) || seen[1] != 1 || seen[2] != 1 {
 		t.Errorf("%v, told %v", err, seen)
 	}
+}
+
+func TestEventsNameSilentWitnesses(t *testing.T) {
+	t.Parallel()
+	st, ms := testCluster(t, 3)
+	st.set(func() {
+		for id, m := range st.members {
+			m.Witness = m.Name == "d3"
+			st.members[id] = m
+		}
+	})
+	ms[1].stop()
+	ms[2].stop()
+	poll.Eventually(t, "events", func() error {
+		es, err := ms[0].Events(t.Context(), time.Now())
+		if err != nil {
+			return err
+		}
+		if len(es.Silent) != 2 || !slices.Equal(es.SilentWitnesses, []string{"d3"}) {
+			return fmt.Errorf("silent: %v, witnesses: %v", es.Silent, es.SilentWitnesses)
+		}
+		return nil
+	})
 }

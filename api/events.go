@@ -29,6 +29,8 @@ type Events struct {
 	// Silent are the directors that did not answer, with the reason: what only they know is
 	// missing.
 	Silent map[string]string `json:"silent,omitempty"`
+	// SilentWitnesses are those in Silent that only vote. Their journals have no move of a VIP.
+	SilentWitnesses []string `json:"silent_witnesses,omitempty"`
 	// Failures classifies the reasons in Silent. Earlier releases send none.
 	Failures map[string]problem.Failure `json:"failures,omitempty"`
 	// Addresses name the members by their address: adverts carry no names.

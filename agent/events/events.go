@@ -110,7 +110,8 @@ func (f *Feed) gather(ctx context.Context, since time.Time, own []node.Entry, re
 		Addresses: map[string]string{}}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, m := range f.fleet.All() {
+	members := f.fleet.All()
+	for _, m := range members {
 		for _, a := range append(f.fleet.Sources(m.Name), api.HostOf(m)) {
 			out.Addresses[a.String()] = m.Name
 		}
@@ -146,6 +147,11 @@ func (f *Feed) gather(ctx context.Context, since time.Time, own []node.Entry, re
 		})
 	}
 	wg.Wait()
+	for _, m := range members {
+		if _, silent := out.Silent[m.Name]; silent && m.Witness {
+			out.SilentWitnesses = append(out.SilentWitnesses, m.Name)
+		}
+	}
 	slices.SortStableFunc(out.Entries, func(a, b node.Entry) int { return a.Time.Compare(b.Time) })
 	return out
 }

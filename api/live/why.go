@@ -47,7 +47,7 @@ func Why(ctx context.Context, c *api.Client, name string, since time.Time, befor
 		s.Standalone = standalone
 	}
 	var st *health.Status
-	if len(es.Silent) > 0 { // only a director that is silent can have lost a VIP without logging it
+	if len(es.Silent) > len(es.SilentWitnesses) { // only a silent director can lose a VIP without logging it
 		st, _ = health.Of(ctx, c) // the journals alone still tell a story
 	}
 	if silent := silentOwner(st, es, append(grouped, name)); silent != nil {
@@ -102,7 +102,7 @@ func silentOwner(st *health.Status, es *api.Events, names []string) *why.Story {
 
 // unowned returns the problem that an instance, or any if name is empty, has no owner while a director is silent.
 func unowned(st *health.Status, name string, es *api.Events) *health.Problem {
-	if st == nil || len(es.Silent) == 0 {
+	if st == nil || len(es.Silent) == len(es.SilentWitnesses) {
 		return nil
 	}
 	for _, p := range st.Problems {

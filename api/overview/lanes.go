@@ -64,7 +64,7 @@ func lane(ev *api.Events, instance string, owners []string, begin, now time.Time
 		}
 	}
 	spans := cut(reigns, begin, now, all)
-	if ev != nil && len(ev.Silent) > 0 {
+	if ev != nil && len(ev.Silent) > len(ev.SilentWitnesses) {
 		return doubted(spans, reigns)
 	}
 	return spans

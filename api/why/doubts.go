@@ -11,6 +11,17 @@ import (
 	"quorate/node"
 )
 
+// withoutWitnesses returns a copy of ev in which only directors are silent. A witness owns no VIP and runs
+// no check, so its missing journal casts no doubt on a story.
+func withoutWitnesses(ev *api.Events) *api.Events {
+	out := *ev
+	out.Silent, out.SilentWitnesses = maps.Clone(ev.Silent), nil
+	for _, name := range ev.SilentWitnesses {
+		delete(out.Silent, name)
+	}
+	return &out
+}
+
 // missing names the directors whose journals could not be read, except one. It is empty if there are none.
 func missing(ev *api.Events, except string) string {
 	names := slices.Sorted(maps.Keys(ev.Silent))

@@ -47,6 +47,7 @@ func ExplainSilentOwner(ev *api.Events, l health.VIPLine) *Story {
 	if name == "" {
 		return nil
 	}
+	ev = withoutWitnesses(ev)
 	s := &Story{Transition: node.Entry{Instance: l.Instance}, LastOwner: name, Unseen: ev.Unseen(),
 		Silent: len(ev.Silent), Before: []node.Entry{}, Same: []node.Entry{}}
 	if l.Unseen {

@@ -12,6 +12,7 @@ const maxChanges = 12
 // ExplainRoute adds the routes of a VIP and their latest changes to the story of its instance. s is nil if
 // there is no such story; the transition is then the last change of a route, if the journals have one.
 func ExplainRoute(s *Story, ev *api.Events, l health.RouteLine) *Story {
+	ev = withoutWitnesses(ev)
 	var changes []node.Entry
 	var last node.Entry
 	for _, e := range ev.Entries {

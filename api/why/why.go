@@ -74,6 +74,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 
 // withFacts returns a copy of ev in which the entries of earlier releases have typed facts too.
 func withFacts(ev *api.Events) *api.Events {
+	ev = withoutWitnesses(ev)
 	out := *ev
 	out.Entries, out.Failures = make([]node.Entry, len(ev.Entries)), map[string]problem.Failure{}
 	for k, e := range ev.Entries {

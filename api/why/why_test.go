@@ -15,7 +15,7 @@ import (
 )
 
 // TestExplain explains the last move in journals written for apitest.Events. The argument silent=NAME
-// names a director whose journal cannot be read.
+// names a director whose journal cannot be read, and witness=NAME such a witness.
 func TestExplain(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -25,6 +25,9 @@ func TestExplain(t *testing.T) {
 			}
 			if name := ""; d.MaybeScanArgs(t, "silent", &name) {
 				ev.Silent[name] = "connection refused"
+			}
+			if name := ""; d.MaybeScanArgs(t, "witness", &name) {
+				ev.Silent[name], ev.SilentWitnesses = "connection refused", []string{name}
 			}
 			s, err := why.Explain(ev, "VI_1", 0)
 			if err != nil {
