@@ -77,6 +77,8 @@ type record struct {
 	next    string
 	// unplanned says that an unsent move before the last one was not asked for by an operator.
 	unplanned bool
+	// causeDue is until when the message about a move waits for its cause; 0: it does not wait.
+	causeDue  time.Duration
 	from      string     // the owner before the last move, by the journals
 	split     splitBrain // the last one that a status showed after its end
 	confirmed bool       // this sender has seen the alert open
@@ -211,7 +213,16 @@ func (m *Machine) change(state string, at time.Time, a Alert) {
 	if old := r.changed.Sub(at); same || old > slack && old < late {
 		return
 	}
-	r.unplanned = r.unsent > 0 && (r.unplanned || r.alert.Cause != "" && r.alert.Severity != config.SeverityInfo)
+	hadOwner := r.told.State != "" || r.from != "" // otherwise the last change was the first election
+	wasUnplanned := hadOwner && r.alert.Cause != "" && r.alert.Severity != config.SeverityInfo
+	r.unplanned = r.unsent > 0 && (r.unplanned || wasUnplanned)
+	if r.unsent == 0 {
+		r.causeDue = 0
+	}
+	if a.Kind == Moved && a.Severity != config.SeverityInfo {
+		// A drain or failover ends in an ordinary preemption. Only its cause shows that it was planned.
+		r.causeDue = cmp.Or(r.causeDue, m.now+Hold)
+	}
 	if a.Kind == Moved && r.told.State == "" && r.state != "" && at.Sub(r.changed) > election {
 		r.from = r.state // nobody has been told of that owner yet
 	}
@@ -296,8 +307,12 @@ func (m *Machine) due() (at time.Duration, ok bool) {
 }
 
 // settled is when it is certain how a thing is that the last status has shown otherwise: nobody is to
-// read that something is wrong which is over. It may come and go all the time.
+// read that something is wrong which is over. It may come and go all the time. A move is
+// certain once its cause is known.
 func (r *record) settled() time.Duration {
+	if r.alert.Kind == Moved {
+		return r.causeDue
+	}
 	if r.alert.Kind != Problem || r.next == r.state {
 		return 0
 	}
@@ -340,7 +355,7 @@ func (m *Machine) send() {
 		if m.now-r.toldAt > max(calm, 2*r.rest()) {
 			r.count = 0
 		}
-		r.flight, r.flying = m.id, r.unsent
+		r.flight, r.flying, r.causeDue = m.id, r.unsent, 0
 		r.flown = Told{Alert: a, State: r.state, At: r.changed, Count: r.count + 1, SplitUntil: r.splitUntil()}
 		s.Alerts = append(s.Alerts, a)
 	}

@@ -59,7 +59,7 @@ func (r *record) explain(v health.VIPLine, now time.Time) {
 	for _, reason := range v.Cause.Reasons {
 		reasons = append(reasons, string(reason))
 	}
-	r.alert.Because, r.alert.Cause = v.Because, strings.Join(reasons, ",")
+	r.alert.Because, r.alert.Cause, r.causeDue = v.Because, strings.Join(reasons, ","), 0
 	if v.Cause.Planned() {
 		r.alert.Severity = config.SeverityInfo
 	} else if slices.Contains(v.Cause.Reasons, problem.FailedClients) { // its transition looks like a manual failover

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -48,5 +49,43 @@ func TestSeverityOfAMove(t *testing.T) {
 		if got := s.alerts(time.Minute); len(got) != 1 || got[0].Severity != "info" {
 			t.Errorf("%s, and an undrain a minute later: %+v", name, got)
 		}
+	}
+}
+
+// The move back may come at any time, also just before the message about the failover is due.
+func TestUndoneFailoverIsNoWarning(t *testing.T) {
+	for after := time.Second; after < 3*Gather; after += time.Second / 2 {
+		s := settledOnD1(t, time.Minute)
+		s.movesTo("d2", problem.Failover)
+		got := s.alerts(after)
+		s.movesTo("d1", problem.FailoverEnded)
+		got = append(got, s.alerts(time.Minute)...)
+		if len(got) == 0 || slices.ContainsFunc(got, func(a Alert) bool { return a.Severity != "info" }) {
+			t.Errorf("undone after %v: %+v", after, got)
+		}
+	}
+}
+
+func TestFailoverAfterTheFirstElectionIsNoWarning(t *testing.T) {
+	s := newSender()
+	s.movesTo("d1", problem.Push)
+	s.run(4 * time.Second)
+	s.movesTo("d2", problem.Failover)
+	if got := s.alerts(time.Minute); len(got) != 1 || got[0].Severity != "info" {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestMovesWithoutACauseAreNotHeldBack(t *testing.T) {
+	s := settledOnD1(t, time.Minute)
+	var got []Alert
+	for k := range int((Gather + time.Second) / time.Second) {
+		owner := []string{"d2", "d3"}[k%2]
+		s.becomesMaster(owner)
+		s.ownedBy(epoch.Add(s.now), owner)
+		got = append(got, s.alerts(time.Second)...)
+	}
+	if len(got) != 1 || got[0].Severity != "warning" {
+		t.Errorf("%+v", got)
 	}
 }
