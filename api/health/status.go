@@ -187,6 +187,7 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 	s.mergeConditions(reports) // before what follows from them
 	s.checkPrimaries(reports)
 	s.mergeVIPs(reports)
+	s.adviseOnRoles(reports)
 	s.markUnfit(reports)
 	s.mergeFailingOwners(reports)
 	s.mergeNeighbors(reports)

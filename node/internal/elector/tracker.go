@@ -50,6 +50,8 @@ type TrackerStatus struct {
 	Detail     string `json:"detail,omitempty"`  // of a script or process: why it fails
 	// Inherited says that a push has changed a primary script, and that Health is still that of the old one.
 	Inherited bool `json:"inherited,omitempty"`
+	// Role is primary or replica for a script that asks a database's REST API whether this host has that role.
+	Role string `json:"role,omitempty"`
 }
 
 // maxDetail bounds TrackerStatus.Detail, in characters.
@@ -71,6 +73,7 @@ func (e *Elector) Trackers() []TrackerStatus {
 			if s.Primary = sc.Primary.V; sc.Check != nil {
 				s.Check = sc.Check.Kind
 			}
+			s.Role = roleAskedBy(sc)
 			s.Inherited = s.Primary && !t.judged && t.Health() != vrrp.HealthUnknown
 		}
 		out = append(out, s)
