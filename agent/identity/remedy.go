@@ -5,6 +5,8 @@ import (
 	"io/fs"
 
 	"golang.org/x/sys/unix"
+
+	"quorate/internal/base/fdlimit"
 )
 
 // Remedy is what helps against an error of a write to the state directory.
@@ -18,5 +20,5 @@ func Remedy(err error, dir string) string {
 	case errors.Is(err, fs.ErrPermission):
 		return dir + " must belong to the user that runs clusterd (check with ls -ld " + dir + ")"
 	}
-	return "check dmesg: the disk that holds " + dir + " may be faulty or no longer mounted"
+	return fdlimit.Remedy(err, "check dmesg: the disk that holds "+dir+" may be faulty or no longer mounted")
 }

@@ -18,6 +18,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
 	"quorate/internal/base/durable"
+	"quorate/internal/base/fdlimit"
 	"quorate/node/host/statedir"
 )
 
@@ -96,6 +97,9 @@ func LoadIdentity(dir string) (*Identity, error) {
 		return nil, fmt.Errorf("state directory %s %w", dir, errUnconverted)
 	}
 	incomplete := func(err error) error {
+		if fdlimit.Reached(err) {
+			return err
+		}
 		// The cause is not wrapped: a missing key must not look like an unused directory.
 		return &DamagedError{Problem: fmt.Sprintf("state directory %s is incomplete or damaged: %v", dir, err),
 			Remedy: statedir.RejoinSteps(dir, id.Name, id.Address)}

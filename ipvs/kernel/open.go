@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/base/fdlimit"
 	"quorate/ipvs"
 )
 
@@ -48,6 +49,9 @@ func Open(log *slog.Logger) (ipvs.Backend, error) {
 	}
 	// This comes first also for the socket options: it is what loads the module.
 	_, familyErr := netlink.GenlFamilyGet(genlFamily)
+	if fdlimit.Reached(familyErr) { // the kernel was not asked
+		return nil, familyErr
+	}
 	if familyErr == nil {
 		b, err := OpenNetlink()
 		if err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
+	"quorate/internal/base/fdlimit"
 	"quorate/internal/base/pulse"
 	"quorate/node"
 )
@@ -39,7 +40,7 @@ func (s *Server) ServeMetrics(ctx context.Context, address string, serve func(*h
 		c := node.Condition{Kind: node.EventHostError, Todo: "free the port, or change --metrics-address"}
 		l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 		if err != nil {
-			c.Text = "cannot serve metrics: " + err.Error()
+			c.Text, c.Todo = "cannot serve metrics: "+err.Error(), fdlimit.Remedy(err, c.Todo)
 		}
 		if s.Self.SetCondition(c, "the metrics listener"); err == nil {
 			_ = srv.Serve(netutil.LimitListener(l, maxScrapers))

@@ -16,6 +16,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/internal/base/fdlimit"
 	"quorate/internal/base/pulse"
 	"quorate/node"
 	"quorate/node/host/generations"
@@ -131,7 +132,11 @@ func (m *Monitor) checkDisk() node.Condition {
 		"keepalived.conf; then " + identity.Anew(m.Self.ID(), dir, len(m.Self.Members()))
 	if _, err := statedir.Member(dir); err == nil {
 		f := statedir.NodeFile(dir)
-		if b, err := statedir.ReadFile(dir, f.Name); err != nil || f.Check(b) != nil {
+		b, err := statedir.ReadFile(dir, f.Name)
+		if fdlimit.Reached(err) {
+			return unopened(err)
+		}
+		if err != nil || f.Check(b) != nil {
 			return node.Condition{Text: filepath.Join(dir, f.Name) + " is missing or damaged",
 				Todo: "run systemctl restart clusterd, which restores the file from a second copy in the " +
 					"state directory"}
@@ -145,6 +150,8 @@ func (m *Monitor) checkDisk() node.Condition {
 	var damaged *identity.DamagedError
 	if id, err := identity.LoadIdentity(dir); errors.As(err, &damaged) {
 		return node.Condition{Text: damaged.Problem, Todo: lost}
+	} else if fdlimit.Reached(err) {
+		return unopened(err)
 	} else if err != nil {
 		return node.Condition{Text: err.Error(), Todo: lost}
 	} else if id.ID != m.Self.ID().ID {
@@ -162,6 +169,12 @@ func (m *Monitor) checkDisk() node.Condition {
 			"write to its state directory: %v", err), Todo: identity.Remedy(err, dir)}
 	}
 	return node.Condition{}
+}
+
+// unopened is the condition that there is no file descriptor for the state directory, which may be intact.
+func unopened(err error) node.Condition {
+	return node.Condition{Text: "this director cannot receive pushes: " + err.Error(),
+		Todo: fdlimit.Remedy(err, "")}
 }
 
 func (m *Monitor) reportDisk(c node.Condition) {

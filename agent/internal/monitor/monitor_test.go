@@ -9,6 +9,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/internal/local"
+	"quorate/internal/harness/testenv"
 )
 
 func TestDamagedKeyHasOneRejoinProcedure(t *testing.T) {
@@ -32,4 +33,20 @@ func TestDamagedKeyHasOneRejoinProcedure(t *testing.T) {
 	if !regexp.MustCompile(`stop clusterd; mv .*member remove d1.*clusterctl join`).MatchString(c.Todo) {
 		t.Errorf("want stop, move, remove and join, in this order: %s", c.Todo)
 	}
+}
+
+func TestLackOfDescriptorsIsNoDamage(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte(`{"id": "1"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Mkdir(local.RaftDir(dir), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	m := Monitor{Self: local.New(&identity.Identity{ID: 1, Name: "d1", Dir: dir}, nil, nil)}
+	testenv.WithoutDescriptors(t, func() {
+		if c := m.checkDisk(); !strings.Contains(c.Todo, "prlimit") || strings.Contains(c.Todo, "join") {
+			t.Errorf("%s: %s", c.Text, c.Todo)
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/checker"
+	"quorate/internal/base/fdlimit"
 	"quorate/internal/base/nowait"
 	"quorate/node"
 )
@@ -83,7 +84,8 @@ func (p *Policy) parsed() (*rules, error) {
 func (p *Policy) Faults() map[string]node.Condition {
 	r, err := p.parsed()
 	if err != nil {
-		return map[string]node.Condition{p.path: {Text: err.Error(), Todo: checker.RefusalOf(err).Remedy()}}
+		todo := fdlimit.Remedy(err, checker.RefusalOf(err).Remedy())
+		return map[string]node.Condition{p.path: {Text: err.Error(), Todo: todo}}
 	}
 	if r == nil {
 		return nil
@@ -120,9 +122,16 @@ type unusable struct {
 	err  error
 }
 
-func (e unusable) Error() string            { return e.path + node.PolicyBroken + e.err.Error() }
-func (e unusable) Unwrap() error            { return e.err }
-func (e unusable) Refusal() checker.Refusal { return checker.Refusal{Broken: e.path} }
+func (e unusable) Error() string { return e.path + node.PolicyBroken + e.err.Error() }
+func (e unusable) Unwrap() error { return e.err }
+
+// Refusal blames the file, unless there was no descriptor to open it with.
+func (e unusable) Refusal() checker.Refusal {
+	if fdlimit.Reached(e.err) {
+		return checker.Refusal{}
+	}
+	return checker.Refusal{Broken: e.path}
+}
 
 // WithRemedy appends to a Forbidden error the line that would allow the action.
 func WithRemedy(err error) error {

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"quorate/checker"
 	"quorate/internal/harness/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
@@ -290,4 +291,20 @@ func TestPolicyAsEditorsSaveIt(t *testing.T) {
 			t.Errorf("%q: %v, %v", raw, err, p.Faults())
 		}
 	}
+}
+
+func TestLackOfDescriptorsIsNoFaultOfThePolicy(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "policy")
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	testenv.WithoutDescriptors(t, func() {
+		p := New(path)
+		if c := p.Faults()[path]; !strings.Contains(c.Todo, "prlimit") {
+			t.Errorf("%s: %s", c.Text, c.Todo)
+		}
+		if _, _, err := p.Socket(); err == nil || checker.RefusalOf(err).Broken != "" {
+			t.Errorf("%v: %+v", err, checker.RefusalOf(err))
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/checker"
+	"quorate/internal/base/fdlimit"
 	"quorate/internal/base/nowait"
 	"quorate/node"
 	"quorate/node/host/internal/spawn"
@@ -162,6 +163,9 @@ func (s *Scripts) startNotify(key string, q *queue, n node.Notify, c node.Notify
 	p, err := s.Start(c.Command, c.Extra)
 	if err != nil {
 		news.Failed, news.Detail, news.Refusal = true, "cannot be started: "+err.Error(), checker.RefusalOf(err)
+		if fdlimit.Reached(err) {
+			news.Refusal.Obstacle = checker.Obstacle(fdlimit.Of(err))
+		}
 		s.tell(news)
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/base/fdlimit"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/advert"
@@ -63,6 +64,8 @@ type Fencer struct {
 	said   bool      // lacks, as the machine knows it
 	gone   bool      // another program removed or replaced them
 	failed time.Time // no new attempt for fenceRetry
+	// shortage has the text and the remedy of the last failure, if a lack of file descriptors caused it.
+	shortage node.Condition
 }
 
 // New opens the fence's sockets. If that fails, the Fencer logs it and fences nothing.
@@ -89,6 +92,26 @@ func (f *Fencer) fail(err error) {
 			"answering for its VIPs after a takeover. Run clusterctl doctor", "error", err)
 	}
 	f.lacks, f.failed, f.dirty = true, time.Now(), true
+	f.shortage = node.Condition{}
+	if fdlimit.Reached(err) {
+		f.shortage = node.Condition{Text: err.Error(), Todo: fdlimit.Remedy(err, "")}
+	}
+}
+
+// Explain corrects the machine's conditions about a missing fence if the cause is a lack of file
+// descriptors. The machine knows only that there is no fence, and blames the kernel.
+func (f *Fencer) Explain(conditions []node.Condition) []node.Condition {
+	if f.shortage.Text == "" {
+		return conditions
+	}
+	for k, c := range conditions {
+		if c.Kind == node.EventVRRPNoLease && c.Case == node.CaseUnfenced {
+			conditions[k].Text = `"takeover quorum" cannot be enforced (` + f.shortage.Text + "). If " +
+				"clusterd hangs, this host keeps answering for the VIPs after its lease expires"
+			conditions[k].Todo = f.shortage.Todo
+		}
+	}
+	return conditions
 }
 
 // Configure derives the lifetimes from a configuration.

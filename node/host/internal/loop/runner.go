@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"quorate/internal/base/fdlimit"
 	"quorate/node"
 	"quorate/node/host/internal/spawn"
 )
@@ -18,7 +19,14 @@ func (l *Loop) WatchRunner(ctx context.Context, o *Notifiers, every func(context
 	const key, reportAfter = "connection to quorate-scripts.service", 2
 	failures := 0
 	every(ctx, runnerEvery, func() {
-		if o.scripted.Load() && spawn.CheckRunner(o.Scripts.Spawn) != nil {
+		var err error
+		if o.scripted.Load() {
+			err = spawn.CheckRunner(o.Scripts.Spawn)
+		}
+		if fdlimit.Reached(err) {
+			return // the runner was not asked
+		}
+		if err != nil {
 			if failures++; failures == reportAfter {
 				l.Do(func() { l.report.SetCondition(key, sandboxed()) })
 			}

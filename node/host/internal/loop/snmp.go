@@ -7,6 +7,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
+	"quorate/internal/base/fdlimit"
 	"quorate/internal/program/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/agentx"
@@ -33,7 +34,8 @@ func (l *Loop) ServeSNMP(s *SNMP, g *config.Global, wanted bool, view func(conte
 			Todo: "start snmpd with the line \"master agentx\" in snmpd.conf; clusterd then reconnects " +
 				"automatically"}
 		if err != nil {
-			c.Text, c.Todo = err.Error(), cmp.Or(checker.RefusalOf(err).Remedy(), c.Todo)
+			c.Text = err.Error()
+			c.Todo = fdlimit.Remedy(err, cmp.Or(checker.RefusalOf(err).Remedy(), c.Todo))
 		}
 		l.report.SetCondition("SNMP", c)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"quorate/internal/base/fdlimit"
 	"quorate/internal/program/dropin"
 	"quorate/node"
 	"quorate/node/host/notify"
@@ -28,9 +29,10 @@ func (r *Reporter) ScriptResult(v notify.Notified) {
 		r.Clear(key)
 	} else {
 		entry.Event, entry.Warn = node.EventNotifyFailed, true
+		remedy := fdlimit.Shortage(v.Refusal.Obstacle).Remedy(cmp.Or(v.Refusal.Remedy(), "fix the script"))
 		r.keep(key, node.Condition{Kind: entry.Event, Subject: v.Instance,
 			Text: fmt.Sprintf("the notify script %s for %s failed: %s", v.Script, v.State, v.Detail),
-			Todo: cmp.Or(v.Refusal.Remedy(), "fix the script") + ". clusterd does not retry the " +
+			Todo: remedy + ". clusterd does not retry the " +
 				"script; if it is still needed, run it by hand. To end this message: " + reloadCommand()})
 	}
 	r.Event(entry)

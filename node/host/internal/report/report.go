@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/base/fdlimit"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/notify"
@@ -82,7 +83,7 @@ func (r *Reporter) Event(e node.Entry) {
 func (r *Reporter) SetError(key string, err error) {
 	c := node.Condition{Todo: "clusterd retries automatically; for details, run journalctl -u clusterd"}
 	if err != nil {
-		c.Text = err.Error()
+		c.Text, c.Todo = err.Error(), fdlimit.Remedy(err, c.Todo)
 	}
 	r.SetCondition(key, c)
 }

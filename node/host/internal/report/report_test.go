@@ -5,14 +5,17 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"quorate/checker"
 	"quorate/config"
+	"quorate/internal/base/fdlimit"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/workertest"
@@ -173,5 +176,17 @@ func TestOverIsPast(t *testing.T) {
 	const want = `vrrp.waits: resolved after \S+: 192.0.2.1 stays owner for now`
 	if !regexp.MustCompile(want).MatchString(log.String()) {
 		t.Errorf("%s\nwant %q", log, want)
+	}
+}
+
+func TestRemediesWithoutDescriptors(t *testing.T) {
+	r := New(slog.New(slog.DiscardHandler), "d1", "vrrp", nil)
+	r.SetError("checkpoint", os.NewSyscallError("open", syscall.EMFILE))
+	r.ScriptResult(notify.Notified{Instance: "VI_1", Script: "/x", Failed: true,
+		Refusal: checker.Refusal{Obstacle: checker.Obstacle(fdlimit.Of(syscall.EMFILE))}})
+	all := r.Conditions()
+	unhelpful := func(c node.Condition) bool { return !strings.Contains(c.Todo, "prlimit") }
+	if len(all) != 2 || slices.ContainsFunc(all, unhelpful) {
+		t.Errorf("%+v", all)
 	}
 }

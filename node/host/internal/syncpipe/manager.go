@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/cluster/flows"
+	"quorate/internal/base/fdlimit"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/node"
@@ -111,15 +112,19 @@ func (f *Manager) open(j *syncjournal.Journal) (kernelConns, error) {
 	if err != nil {
 		return nil, errors.Join(err, b.Close(), counters.Close())
 	}
-	var unguarded node.Condition
-	if k.Unguarded != nil {
-		why, _, _ := strings.Cut(k.Unguarded.Error(), "\n")
-		unguarded = node.Condition{Remark: true, Text: why,
-			Todo: `load the nftables kernel module (modprobe nf_tables), or add the iptables rule from ` +
-				`docs/security.md, section "Other users of a director"`}
-	}
-	f.cfg.SetCondition("firewall rules for the IPVS sync daemons", unguarded)
+	f.cfg.SetCondition("firewall rules for the IPVS sync daemons", unguarded(k.Unguarded))
 	return k, nil
+}
+
+// unguarded is the condition that the firewall rules for the sync daemons could not be added. err may be nil.
+func unguarded(err error) node.Condition {
+	if err == nil {
+		return node.Condition{}
+	}
+	why, _, _ := strings.Cut(err.Error(), "\n")
+	const loadModule = `load the nftables kernel module (modprobe nf_tables), or add the iptables rule from ` +
+		`docs/security.md, section "Other users of a director"`
+	return node.Condition{Remark: true, Text: why, Todo: fdlimit.Remedy(err, loadModule)}
 }
 
 // Excludes returns a function that reports whether a connection's service has "flows off". The function may
@@ -338,7 +343,8 @@ func (f *Manager) broke(p *pipe, err error) {
 	f.cfg.Log.Warn("connection sync is briefly interrupted", "error", err)
 	if f.failures++; f.failures > 1 {
 		f.cfg.SetCondition(failing, node.Condition{Kind: node.EventFlowsBehind, Text: "connection sync keeps failing: " + cause(err),
-			Todo: `check that the firewall accepts all traffic on lo, and that "ipvsadm -L --daemon" lists two daemons`})
+			Todo: fdlimit.Remedy(err, `check that the firewall accepts all traffic on lo, and that `+
+				`"ipvsadm -L --daemon" lists two daemons`)})
 	}
 	f.kept = true
 	f.end()

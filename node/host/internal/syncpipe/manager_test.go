@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -33,5 +34,13 @@ func TestPortHeld(t *testing.T) {
 	f.daemonsUpdated(syncdaemon.Result{Want: want})
 	if c := r.Conditions(); len(c) != 0 {
 		t.Errorf("it is over, and status says %+v", c)
+	}
+}
+
+func TestRemedyForMissingFirewallRules(t *testing.T) {
+	for err, want := range map[error]string{syscall.EMFILE: "prlimit", syscall.EPROTONOSUPPORT: "modprobe"} {
+		if c := unguarded(err); !strings.Contains(c.Todo, want) {
+			t.Errorf("%v: %s", err, c.Todo)
+		}
 	}
 }

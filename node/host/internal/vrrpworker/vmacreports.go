@@ -3,6 +3,7 @@ package vrrpworker
 import (
 	"slices"
 
+	"quorate/internal/base/fdlimit"
 	"quorate/node"
 	"quorate/node/host/rtnetlink"
 )
@@ -12,7 +13,7 @@ func (w *worker) reportsChanged(r rtnetlink.ReportsResult) {
 	c := node.Condition{Todo: "install the kernel modules sch_ingress, cls_bpf, act_pedit and act_mirred, " +
 		"then restart clusterd"}
 	if r.Err != nil {
-		c.Text = r.Err.Error()
+		c.Text, c.Todo = r.Err.Error(), fdlimit.Remedy(r.Err, c.Todo)
 	} else if r.DropOnly {
 		w.cfg.Log.Info("This kernel lacks act_pedit or act_mirred, so use_vmac interfaces report only the " +
 			"multicast groups that neighbour discovery needs. VIPs work, but a snooping switch may not deliver " +

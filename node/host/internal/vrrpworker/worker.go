@@ -326,7 +326,7 @@ func (w *worker) Status() supervisor.Status {
 
 // Conditions returns the conditions of the machine and of the tracked scripts.
 func (w *worker) Conditions(now time.Duration) []node.Condition {
-	return append(w.adviseConversion(w.machine.Conditions(now)), w.stoppers.conditions...)
+	return append(w.adviseConversion(w.fence.Explain(w.machine.Conditions(now))), w.stoppers.conditions...)
 }
 
 // Stopping prepares for the machine's shutdown.
