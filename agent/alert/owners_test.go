@@ -71,6 +71,7 @@ func TestFailoverAfterTheFirstElectionIsNoWarning(t *testing.T) {
 	s.movesTo("d1", problem.Push)
 	s.run(4 * time.Second)
 	s.movesTo("d2", problem.Failover)
+	s.status.VIPs[0].From = "d1"
 	if got := s.alerts(time.Minute); len(got) != 1 || got[0].Severity != "info" {
 		t.Errorf("%+v", got)
 	}
