@@ -50,7 +50,7 @@ type TrackerStatus struct {
 	Detail     string `json:"detail,omitempty"`  // of a script or process: why it fails
 	// Inherited says that a push has changed a primary script, and that Health is still that of the old one.
 	Inherited bool `json:"inherited,omitempty"`
-	// Role is primary or replica for a script that asks a database's REST API whether this host has that role.
+	// Role is primary or replica for a script that asks a database whether this host has that role.
 	Role string `json:"role,omitempty"`
 }
 

@@ -122,8 +122,8 @@ func unguarded(err error) node.Condition {
 		return node.Condition{}
 	}
 	why, _, _ := strings.Cut(err.Error(), "\n")
-	const loadModule = `load the nftables kernel module (modprobe nf_tables), or add the iptables rule from ` +
-		`docs/security.md, section "Other users of a director"`
+	const loadModule = `load the nftables kernel module (modprobe nf_tables), or add the iptables rule ` +
+		`from docs/security.md, section "Other users of a director"`
 	return node.Condition{Remark: true, Text: why, Todo: fdlimit.Remedy(err, loadModule)}
 }
 
