@@ -35,6 +35,9 @@ type Finding struct {
 	Note string `json:"note,omitempty"`
 	// VIP is set if the finding concerns the clients of this address alone.
 	VIP netip.Addr `json:"-"`
+	// Service is set if the firewall drops the packets of a TCP service. If one fix covers several
+	// services, it is the first of them.
+	Service netip.AddrPort `json:"-"`
 }
 
 // Report is what came of an examination.
@@ -87,7 +90,9 @@ type patient struct {
 	rules *firewall.Ruleset
 	check *Check
 	found []Finding
-	vip   netip.Addr // see Finding.VIP
+
+	vip     netip.Addr     // see Finding.VIP
+	service netip.AddrPort // see Finding.Service
 
 	background bool // see DataPath
 }
@@ -121,7 +126,7 @@ func Judge(c Case, f Facts) (r Report) {
 // add notes a finding. The same fix is told once: several things may need it.
 func (p *patient) add(h Harm, fix, format string, args ...any) *Finding {
 	f := Finding{Check: p.check.Name, Harm: h, Found: fmt.Sprintf(format, args...), Why: p.check.Why,
-		Fix: fix, VIP: p.vip}
+		Fix: fix, VIP: p.vip, Service: p.service}
 	if at := slices.IndexFunc(p.found, func(o Finding) bool {
 		return o.Check == f.Check && o.Fix == f.Fix && (fix != "" || o.Found == f.Found)
 	}); at >= 0 {

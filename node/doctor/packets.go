@@ -235,6 +235,17 @@ func (p *patient) services(each func(v *config.VirtualServer, dev string)) {
 	p.vip = netip.Addr{}
 }
 
+// filteredServices is services for the checks whose findings name their TCP service.
+func (p *patient) filteredServices(each func(v *config.VirtualServer, dev string)) {
+	p.services(func(v *config.VirtualServer, dev string) {
+		if protocols[v.Protocol.V] == tcp {
+			p.service = netip.AddrPortFrom(v.Addr.V, uint16(v.Port.V))
+		}
+		each(v, dev)
+		p.service = netip.AddrPort{}
+	})
+}
+
 var protocols = map[string]int{"TCP": tcp, "UDP": udp, "SCTP": 132}
 
 // filterProbed checks the ports that vip_probe names, and those of built-in checks. The latter get only a remark,
@@ -246,10 +257,10 @@ func (p *patient) filterProbed() {
 				return
 			}
 			before := len(p.found)
-			p.vip = a
+			p.vip, p.service = a, t
 			p.passes(harm, firewall.Packet{Hook: firewall.Input, In: dev, Dst: a, Proto: tcp,
 				DPort: int(t.Port()), Flags: "syn"}, "client packets to tcp "+t.String())
-			p.vip = netip.Addr{}
+			p.vip, p.service = netip.Addr{}, netip.AddrPort{}
 			for n := before; n < len(p.found); n++ {
 				p.found[n].Why = why
 			}
@@ -269,7 +280,7 @@ func (p *patient) filterServices() {
 	if p.sysctl("net/netfilter/nf_conntrack_tcp_loose") == 0 {
 		second = "invalid"
 	}
-	p.services(func(v *config.VirtualServer, dev string) {
+	p.filteredServices(func(v *config.VirtualServer, dev string) {
 		k := firewall.Packet{Hook: firewall.Input, In: dev, Dst: v.Addr.V, Proto: protocols[v.Protocol.V],
 			DPort: v.Port.V,
 			Flags: "syn"}
@@ -304,7 +315,7 @@ func (p *patient) filterAnswers() {
 	if p.sysctl("net/ipv4/vs/conntrack") == 1 {
 		state = "established"
 	}
-	p.services(func(v *config.VirtualServer, dev string) {
+	p.filteredServices(func(v *config.VirtualServer, dev string) {
 		for _, r := range v.RealServers {
 			if r.LBKind.V == "NAT" && p.devOf(r.Addr.V) != "lo" {
 				client := remoteClient(r.Addr.V)
