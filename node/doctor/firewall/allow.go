@@ -3,33 +3,21 @@ package firewall
 import (
 	"fmt"
 	"strings"
-
-	"al.essio.dev/pkg/shellescape"
 )
 
 // Allow returns the command that lets a packet through where it is dropped, and what makes that
 // last; empty: the command does.
 func (d Drop) Allow(p Packet) (command, last string) {
+	if d.base != nil {
+		p = d.seen // an earlier chain may have translated it
+	}
 	switch {
-	case d.managed == "ufw" && p.ICMP != "": // its command line has no ICMP
-		return "", "accept ICMP " + p.ICMP + " in /etc/ufw/before.rules or before6.rules, then run ufw reload"
-	case d.managed == "firewalld" && p.Hook == Input:
-		what := "--add-protocol=" + nameOf(p.Proto)
-		if p.DPort > 0 {
-			what = fmt.Sprintf("--add-port=%d/%s", p.DPort, nameOf(p.Proto))
-		}
-		zone := ""
-		if p.In != "" {
-			zone = fmt.Sprintf(`--zone="$(firewall-cmd --get-zone-of-interface=%s)" `,
-				shellescape.Quote(p.In))
-		}
-		return "firewall-cmd " + zone + what + " && firewall-cmd --runtime-to-permanent", ""
-	case d.managed == "ufw" && p.Hook != Forward:
-		direction := map[Hook]string{Input: "in", Output: "out"}[p.Hook]
-		if p.DPort > 0 {
-			return fmt.Sprintf("ufw allow %s %d/%s", direction, p.DPort, nameOf(p.Proto)), ""
-		}
-		return fmt.Sprintf("ufw allow %s proto %s to any", direction, nameOf(p.Proto)), ""
+	case d.managed != "" && p.State == "invalid":
+		return allowInvalid(p)
+	case d.managed == "firewalld":
+		return d.allowInFirewalld(p)
+	case d.managed == "ufw":
+		return d.allowInUFW(p)
 	case d.Program == "nft":
 		var b strings.Builder
 		if p.SPort > 0 {
@@ -66,7 +54,7 @@ func (d Drop) Allow(p Packet) (command, last string) {
 }
 
 func nameOf(proto int) string {
-	for _, name := range []string{"tcp", "udp", "sctp", "vrrp", "ipip", "gre", "icmp", "ipv6-icmp"} {
+	for _, name := range []string{"tcp", "udp", "sctp", "vrrp", "ah", "ipip", "gre", "icmp", "ipv6-icmp"} {
 		if numbers[name] == proto {
 			return name
 		}

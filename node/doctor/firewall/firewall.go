@@ -35,8 +35,12 @@ type Packet struct {
 	SPort, DPort int    // 0: any
 	Flags        string // of TCP: syn, ack or synack
 	ICMP         string // the ICMP type: echo-request or echo-reply
-	State        string // of connection tracking: new, established or invalid
+	State        string // of connection tracking: new, established, invalid or untracked
 	IPVS         *IPVS  // nil: not known
+
+	translated bool // by DNAT or a redirect
+	proxied    bool // by TPROXY
+	stranger   bool // no rule names the remote address, which is not set
 }
 
 // IPVS describes the virtual server that has handled a packet. What is empty is not known.
@@ -47,21 +51,44 @@ type IPVS struct {
 }
 
 // Ruleset is the whole packet filter of a host.
-type Ruleset struct{ chains []*chain }
+type Ruleset struct {
+	chains []*chain
+	bases  []*chain // those with a hook, see sortBases
+}
 
 // chain is one of a table; those with a hook are where packets come in.
 type chain struct {
 	program, family, table, name string
 	hook, policy                 string
 	rules                        []rule
+	priority                     int
 	sourceNAT                    bool // a NAT chain at the postrouting hook
+	destNAT                      bool // a NAT chain at the prerouting hook
 }
 
 type rule struct {
 	text    string // for people
 	tests   []test
-	verdict string // accept, drop, return, jump, goto, snat; empty: none
+	verdict string // accept, drop, return, jump, goto, snat, dnat, queue; empty: none
 	target  string
+	dnat    destination
+	effects effects
+	chain   *chain
+}
+
+// setNAT marks a base chain as one for NAT. Of those, only a prerouting chain changes what is dropped.
+func (c *chain) setNAT() {
+	c.sourceNAT, c.destNAT = c.hook == "postrouting", c.hook == "prerouting"
+	if !c.destNAT {
+		c.hook = ""
+	}
+}
+
+func (c *chain) add(rules ...rule) {
+	for _, r := range rules {
+		r.chain = c
+		c.rules = append(c.rules, r)
+	}
 }
 
 // truth is what a test says of a packet.
@@ -111,24 +138,9 @@ type Drop struct {
 	Program, Family, Table, Chain string
 	Rule                          string // "policy drop", or the rule
 	managed                       string // the program that writes these rules: firewalld or ufw
-}
-
-// Drops returns where a packet is dropped for sure: nowhere, or in one chain, or in several.
-func (s *Ruleset) Drops(p Packet) (out []Drop) {
-	for _, c := range s.chains {
-		if c.hook == "" || !slices.Contains(hooks[p.Hook], c.hook) || !c.sees(&p) {
-			continue
-		}
-		w := walk{s: s, p: &p}
-		verdict, rule := w.through(c, 0)
-		if verdict != "drop" && verdict != "accept" {
-			verdict, rule = c.policy, "policy drop"
-		}
-		if verdict == "drop" && !w.doubt {
-			out = append(out, Drop{c.program, c.family, c.table, c.name, rule, s.manager(c)})
-		}
-	}
-	return out
+	base                          *chain
+	at                            string // the chain that has the rule
+	seen                          Packet // as that chain sees it
 }
 
 // sees says whether packets of this family come by.
@@ -136,63 +148,6 @@ func (c *chain) sees(p *Packet) bool {
 	six := p.Dst.Is6() || p.Src.Is6()
 	return c.family == "inet" || (c.family == "ip6") == six && c.family != "bridge" && c.family != "arp" &&
 		c.family != "netdev"
-}
-
-func (s *Ruleset) manager(c *chain) string {
-	if c.table == "firewalld" {
-		return c.table
-	}
-	if slices.ContainsFunc(s.chains, func(o *chain) bool {
-		return o.program == c.program && strings.HasPrefix(o.name, "ufw-")
-	}) {
-		return "ufw"
-	}
-	return ""
-}
-
-// walk is one packet on its way through a chain and those that it calls.
-type walk struct {
-	s     *Ruleset
-	p     *Packet
-	doubt bool // it may have been accepted before
-}
-
-const maxDepth = 32
-
-// through returns the verdict that ends the way, and by which rule; empty: the end of the chain.
-func (w *walk) through(c *chain, depth int) (verdict, by string) {
-	if depth > maxDepth {
-		w.doubt = true
-		return "", ""
-	}
-	for i := range c.rules {
-		r := &c.rules[i]
-		m := r.matches(w.p)
-		if m <= no || r.verdict == "" {
-			continue
-		}
-		verdict, by := r.verdict, r.text
-		if verdict == "jump" || verdict == "goto" {
-			next := w.s.find(c, r.target)
-			if next == nil {
-				continue
-			}
-			verdict, by = w.through(next, depth+1)
-			if verdict == "" && r.verdict == "goto" {
-				verdict = "return"
-			}
-		}
-		switch {
-		case verdict == "":
-		case m == yes && verdict == "return":
-			return "", ""
-		case m == yes:
-			return verdict, by
-		case verdict != "drop":
-			w.doubt = true
-		}
-	}
-	return "", ""
 }
 
 func (s *Ruleset) find(from *chain, name string) *chain {
@@ -226,5 +181,6 @@ func Parse(dumps []Dump) (*Ruleset, error) {
 			})
 		}
 	}
+	s.sortBases()
 	return s, nil
 }

@@ -1,11 +1,13 @@
 package firewall
 
 import (
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 )
+
+// priorities are those of the tables' chains; that of filter is 0.
+var priorities = map[string]int{"raw": -300, "mangle": -150, "nat": destNATPriority, "security": 50}
 
 // parseIPTables reads iptables-save(8).
 func (s *Ruleset) parseIPTables(program, text string) {
@@ -25,15 +27,18 @@ func (s *Ruleset) parseIPTables(program, text string) {
 				continue
 			}
 			c := &chain{program: program, family: family, table: table, name: f[0],
-				sourceNAT: table == "nat" && f[0] == "POSTROUTING"}
-			if f[1] != "-" && table != "nat" { // one of the kernel
+				priority: priorities[table]}
+			if f[1] != "-" { // one of the kernel
 				c.hook, c.policy = strings.ToLower(f[0]), strings.ToLower(f[1])
+			}
+			if table == "nat" {
+				c.setNAT()
 			}
 			s.chains = append(s.chains, c)
 		case strings.HasPrefix(line, "-A "):
 			w := split(line)
 			if c := s.find(&chain{program: program, family: family, table: table}, w[1]); c != nil {
-				c.rules = append(c.rules, iptablesRule(w[2:], program+" "+line))
+				c.add(iptablesRule(w[2:], program+" "+line))
 			}
 		}
 	}
@@ -80,10 +85,10 @@ func iptablesRule(words []string, text string) rule {
 		switch option {
 		case "-j", "-g":
 			if len(args) > 0 {
-				r.verdict, r.target = iptablesTarget(option, args[0])
+				r.setTarget(option, args[0], words)
 			}
 			words = nil // what follows are options of the target
-		case "-m", "--comment":
+		case "-m", "--comment", "--validmark", "--loose": // the last two only tune rpfilter
 		default:
 			r.tests = append(r.tests, not(turn, iptablesTest(option, args)))
 		}
@@ -92,24 +97,38 @@ func iptablesRule(words []string, text string) rule {
 	return r
 }
 
-func iptablesTarget(option, name string) (verdict, target string) {
+// setTarget reads "-j NAME OPTIONS" or "-g NAME".
+func (r *rule) setTarget(option, name string, options []string) {
 	switch name {
 	case "ACCEPT", "RETURN":
-		return strings.ToLower(name), ""
+		r.verdict = strings.ToLower(name)
 	case "DROP", "REJECT":
-		return "drop", ""
+		r.verdict = "drop"
 	case "SNAT", "MASQUERADE":
-		return "snat", ""
+		r.verdict = "snat"
+	case "DNAT", "REDIRECT", "NETMAP":
+		r.verdict, r.dnat = "dnat", iptablesDestination(name, options)
+	case "NFQUEUE", "QUEUE", "SYNPROXY":
+		r.verdict = "queue"
+	case "TPROXY":
+		r.verdict, r.effects.tproxy = "accept", true
+	case "NOTRACK", "CT":
+		r.effects.notrack = name == "NOTRACK" || slices.Contains(options, "--notrack")
+	default: // LOG and the like are no chains, and go on
+		r.verdict, r.target = "jump", name
+		if option == "-g" {
+			r.verdict = "goto"
+		}
 	}
-	if option == "-g" {
-		return "goto", name
-	}
-	return "jump", name // LOG and the like are no chains, and go on
 }
 
 func iptablesTest(option string, args []string) test {
 	if t := ipvsTest(option, strings.Join(args, " ")); t != nil {
 		return t
+	}
+	// The packets have a route back to their source (-m rpfilter), and no IPv6 routing header.
+	if option == "--invert" || option == "--rt-type" {
+		return func(*Packet) truth { return no }
 	}
 	if len(args) == 0 {
 		if option == "--syn" {
@@ -133,9 +152,18 @@ func iptablesTest(option string, args []string) test {
 	case "-o":
 		return anyOf(func(p *Packet) value { return device(p.Out) })
 	case "-s":
-		return anyOf(func(p *Packet) value { return network(p.Src) })
+		return anyOf((*Packet).source)
+	case "--mac-source":
+		return anyOf((*Packet).sender)
+	case "--src-range":
+		from, to, _ := strings.Cut(args[0], "-")
+		return func(p *Packet) truth { return p.source()(object{"range": []any{from, to}}) }
+	case "--match-set":
+		if args[len(args)-1] == "src" { // iptables-save does not print the members
+			return anyOf((*Packet).sender)
+		}
 	case "-d":
-		return anyOf(func(p *Packet) value { return network(p.Dst) })
+		return anyOf((*Packet).destination)
 	case "-p":
 		return anyOf(func(p *Packet) value { return protocol(p.Proto) })
 	case "--dport", "--dports":
@@ -146,7 +174,10 @@ func iptablesTest(option string, args []string) test {
 		return anyOf(icmpType)
 	case "--ctstate", "--state":
 		return anyOf(func(p *Packet) value {
-			return func(w any) truth { return truthOf(strings.EqualFold(word(w), p.State)) }
+			return func(w any) truth {
+				state := strings.ToLower(word(w))
+				return truthOf(state == p.State || state == "dnat" && p.translated)
+			}
 		})
 	case "--pkt-type", "--dst-type":
 		return anyOf(func(p *Packet) value { return kindOf(p.Dst) })
@@ -184,11 +215,6 @@ func ipvsTest(option, arg string) test {
 		}
 		return t(p)
 	}
-}
-
-// network is address for what iptables prints: an address always has the length of its network.
-func network(a netip.Addr) value {
-	return func(w any) truth { return address(a)(w) }
 }
 
 func portRange(n int) value {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -29,9 +30,10 @@ func (s *Ruleset) parseNFT(text string) error {
 		if v, is := o["chain"].(object); is {
 			c := &chain{program: "nft", family: word(v["family"]), table: word(v["table"]),
 				name: word(v["name"]), hook: word(v["hook"]), policy: word(v["policy"])}
+			priority, _ := v["prio"].(float64)
+			c.priority = int(priority)
 			if word(v["type"]) == "nat" {
-				c.sourceNAT = c.hook == "postrouting"
-				c.hook = "" // it drops nothing
+				c.setNAT()
 			}
 			s.chains = append(s.chains, c)
 		}
@@ -46,7 +48,7 @@ func (s *Ruleset) parseNFT(text string) error {
 		exprs, _ := v["expr"].([]any)
 		if c != nil {
 			named := func(name string) []any { return sets[c.family+" "+c.table+" "+name] }
-			c.rules = append(c.rules, nftRules(exprs, fmt.Sprint("rule with handle ", v["handle"]), named)...)
+			c.add(nftRules(exprs, fmt.Sprint("rule with handle ", v["handle"]), named)...)
 		}
 	}
 	return nil
@@ -68,13 +70,25 @@ func nftRules(exprs []any, text string, named func(string) []any) (out []rule) {
 				r.verdict = "drop"
 			case "snat", "masquerade":
 				r.verdict = "snat"
+			case "dnat", "redirect":
+				r.verdict, r.dnat = "dnat", nftDestination(kind, v)
+			case "queue", "synproxy":
+				r.verdict = "queue"
+			case "notrack":
+				r.effects.notrack = true
+			case "tproxy":
+				r.effects.tproxy = true
+			case "set": // an element may have a limit of its own
+				if update, _ := v.(object); update["stmt"] != nil {
+					r.tests = append(r.tests, unknown)
+				}
 			case "jump", "goto":
 				to, _ := v.(object)
 				r.verdict, r.target = kind, word(to["target"])
 			case "vmap":
 				m, _ := v.(object)
 				return append(out, nftMap(r, m, named)...)
-			case "limit", "xt", "quota", "connlimit", "ct count", "queue":
+			case "limit", "xt", "quota", "connlimit", "ct count", "meter":
 				r.tests = append(r.tests, unknown)
 			}
 		}
@@ -119,12 +133,15 @@ func nftMatch(m object, named func(string) []any) test {
 	if o, is := left.(object); is && o["&"] != nil {
 		return nftFlags(o["&"], m["right"], op)
 	}
+	if op == "in" && fmt.Sprint(left) == tcpFlags { // any of the flags is set
+		return not(true, flagTest(words(m["right"]), nil))
+	}
 	part := nftPart(left)
-	if part == nil || op != "==" && op != "!=" && op != "in" && op != "" {
+	if part == nil || !slices.Contains([]string{"==", "!=", "!", "in", ""}, op) {
 		return unknown
 	}
 	wanted := elements(m["right"], named)
-	return not(op == "!=", func(p *Packet) truth {
+	return not(op == "!=" || op == "!", func(p *Packet) truth {
 		have := part(p)
 		if have == nil {
 			return maybe
@@ -140,10 +157,13 @@ func nftMatch(m object, named func(string) []any) test {
 	})
 }
 
+// tcpFlags is the expression "tcp flags", as fmt prints it.
+const tcpFlags = "map[payload:map[field:flags protocol:tcp]]"
+
 // nftFlags reads "tcp flags & (fin|syn|rst|ack) == syn".
 func nftFlags(and, right any, op string) test {
 	pair, _ := and.([]any)
-	if len(pair) != 2 || fmt.Sprint(pair[0]) != "map[payload:map[field:flags protocol:tcp]]" {
+	if len(pair) != 2 || fmt.Sprint(pair[0]) != tcpFlags {
 		return unknown
 	}
 	return not(op == "!=", flagTest(words(pair[1]), words(right)))
@@ -187,16 +207,48 @@ func nftPart(left any) func(*Packet) value {
 			return func(p *Packet) value { return kindOf(p.Dst) }
 		}
 	}
-	if ct, found := o["ct"].(object); found && word(ct["key"]) == "state" {
+	ct, _ := o["ct"].(object)
+	switch word(ct["key"]) {
+	case "state":
 		return func(p *Packet) value { return func(w any) truth { return truthOf(word(w) == p.State) } }
+	case "status":
+		return ctStatus
 	}
-	if f, found := o["fib"].(object); found && word(f["result"]) == "type" {
+	fib, _ := o["fib"].(object)
+	switch flags := words(fib["flags"]); {
+	case word(fib["result"]) == "type":
 		return func(p *Packet) value { return kindOf(p.Dst) }
+	case slices.Contains(flags, "saddr"):
+		return func(*Packet) value { return reversePath }
 	}
 	if pay, found := o["payload"].(object); found {
 		return payload(word(pay["protocol"]), word(pay["field"]))
 	}
 	return nil
+}
+
+// ctStatus compares a status bit of the packet's connection.
+func ctStatus(p *Packet) value {
+	return func(w any) truth {
+		switch {
+		case word(w) == "dnat":
+			return truthOf(p.translated)
+		case word(w) == "snat" && p.State == "new": // that happens after the filter
+			return no
+		}
+		return maybe
+	}
+}
+
+// reversePath compares the result of a route lookup for the source, which is taken to succeed.
+func reversePath(w any) truth {
+	switch w {
+	case true:
+		return yes
+	case false, 0.0:
+		return no
+	}
+	return maybe
 }
 
 // payload is a field of a header; a packet of another protocol does not have it.
@@ -206,17 +258,19 @@ func payload(header, field string) func(*Packet) value {
 	case "ip protocol", "ip6 nexthdr":
 		return func(p *Packet) value { return inFamily(p, header, protocol(p.Proto)) }
 	case "ip saddr", "ip6 saddr":
-		return func(p *Packet) value { return inFamily(p, header, address(p.Src)) }
+		return func(p *Packet) value { return inFamily(p, header, p.source()) }
 	case "ip daddr", "ip6 daddr":
-		return func(p *Packet) value { return inFamily(p, header, address(p.Dst)) }
-	case "tcp dport", "udp dport", "th dport":
+		return func(p *Packet) value { return inFamily(p, header, p.destination()) }
+	case "ether saddr":
+		return (*Packet).sender
+	case "tcp dport", "udp dport", "sctp dport", "th dport":
 		return func(p *Packet) value {
 			if protocol(p.Proto)(header) == no && header != "th" {
 				return never
 			}
 			return port(p.DPort)
 		}
-	case "tcp sport", "udp sport", "th sport":
+	case "tcp sport", "udp sport", "sctp sport", "th sport":
 		return func(p *Packet) value {
 			if protocol(p.Proto)(header) == no && header != "th" {
 				return never
@@ -224,12 +278,12 @@ func payload(header, field string) func(*Packet) value {
 			return port(p.SPort)
 		}
 	}
-	if header == "icmp" || header == "icmpv6" {
+	if numbers[header] != 0 {
 		return func(p *Packet) value {
 			switch {
 			case p.Proto != numbers[header]:
 				return never
-			case field == "type":
+			case field == "type" && strings.HasPrefix(header, "icmp"):
 				return icmpType(p)
 			}
 			return nil
@@ -329,42 +383,5 @@ func port(n int) value {
 			}
 		}
 		return maybe // the name of a service
-	}
-}
-
-func address(a netip.Addr) value {
-	return func(w any) truth {
-		if !a.IsValid() {
-			return maybe
-		}
-		if o, found := w.(object); found {
-			if e, found := o["elem"].(object); found { // with a comment or a time-out
-				w = e["val"]
-			}
-		}
-		switch w := w.(type) {
-		case string:
-			if p, err := netip.ParsePrefix(w); err == nil {
-				return truthOf(p.Contains(a))
-			}
-			want, err := netip.ParseAddr(w)
-			if err != nil {
-				return maybe
-			}
-			return truthOf(want == a)
-		case object:
-			if p, found := w["prefix"].(object); found {
-				n, _ := p["len"].(float64)
-				return address(a)(word(p["addr"]) + "/" + strconv.Itoa(int(n)))
-			}
-			if r, found := w["range"].([]any); found && len(r) == 2 {
-				from, err := netip.ParseAddr(word(r[0]))
-				to, err2 := netip.ParseAddr(word(r[1]))
-				if err == nil && err2 == nil {
-					return truthOf(from.Compare(a) <= 0 && a.Compare(to) <= 0)
-				}
-			}
-		}
-		return maybe
 	}
 }
