@@ -102,6 +102,7 @@ func (p *patient) checkForwarding() {
 		name := map[bool]string{false: "net/ipv4/ip_forward",
 			true: "net/ipv6/conf/all/forwarding"}[r.Addr.V.Is6()]
 		if p.sysctl(name) == 0 {
+			p.blocked = append(p.blocked, netip.AddrPortFrom(v.Addr.V, uint16(v.Port.V)))
 			p.add(Critical, setSysctl(dotted(name)+"=1"), "%s is 0, but real server %s uses lvs_method NAT, "+
 				"which needs forwarding",
 				dotted(name), r.Addr.V)

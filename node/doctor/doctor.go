@@ -94,6 +94,11 @@ type patient struct {
 	vip     netip.Addr     // see Finding.VIP
 	service netip.AddrPort // see Finding.Service
 
+	addresses  map[string][]netip.Prefix // see ownAddresses
+	unjudged   []string                  // the lines of Report.Unseen about firewall rules
+	redirected []netip.AddrPort          // filled by the filter checks, see ClientPath
+	blocked    []netip.AddrPort          // the TCP services whose clients this host itself drops
+
 	background bool // see DataPath
 }
 
@@ -118,25 +123,33 @@ func Judge(c Case, f Facts) (r Report) {
 		k.find(&p)
 		r.Looked = append(r.Looked, k.Name)
 	}
-	r.Findings, r.Unseen = p.found, append(f.Unseen, p.unprobed()...)
+	r.Findings, r.Unseen = p.found, slices.Concat(f.Unseen, p.unjudged, p.unprobed())
 	r.Sort()
 	return r
 }
 
-// add notes a finding. The same fix is told once: several things may need it.
+// add notes a finding. Several findings may need the same fix, which is told once, with the worst of them.
 func (p *patient) add(h Harm, fix, format string, args ...any) *Finding {
 	f := Finding{Check: p.check.Name, Harm: h, Found: fmt.Sprintf(format, args...), Why: p.check.Why,
 		Fix: fix, VIP: p.vip, Service: p.service}
-	if at := slices.IndexFunc(p.found, func(o Finding) bool {
-		return o.Check == f.Check && o.Fix == f.Fix && (fix != "" || o.Found == f.Found)
-	}); at >= 0 {
-		if p.found[at].VIP != f.VIP {
-			p.found[at].VIP = netip.Addr{}
-		}
-		return &Finding{} // for what the caller adds
+	if h == Critical && p.service.IsValid() {
+		p.blocked = append(p.blocked, p.service)
 	}
-	p.found = append(p.found, f)
-	return &p.found[len(p.found)-1]
+	at := slices.IndexFunc(p.found, func(o Finding) bool {
+		return o.Check == f.Check && o.Fix == f.Fix && (fix != "" || o.Found == f.Found)
+	})
+	if at < 0 {
+		p.found = append(p.found, f)
+		return &p.found[len(p.found)-1]
+	}
+	switch first := &p.found[at]; {
+	case slices.Index(order, h) < slices.Index(order, first.Harm):
+		*first = f
+		return first
+	case h == first.Harm && first.VIP != f.VIP:
+		first.VIP = netip.Addr{}
+	}
+	return &Finding{} // for what the caller adds
 }
 
 // setSysctl is a command that sets sysctls now and at every boot.

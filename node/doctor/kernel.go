@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -156,8 +157,19 @@ func (p *patient) checkLRO() {
 // leaves some.
 const stuckLeast = 3
 
+// dropsClientsOf reports whether a finding about this host explains the waiting connections of a service.
+// Its real servers are not to blame then. The checks that fill p.blocked run before checkStuck.
+func (p *patient) dropsClientsOf(service netip.AddrPort) bool {
+	allPorts := netip.AddrPortFrom(service.Addr(), 0)
+	blocked := slices.Contains(p.blocked, service) || slices.Contains(p.blocked, allPorts)
+	return blocked || p.Tables.conntrackFull()
+}
+
 func (p *patient) checkStuck() {
 	for _, s := range p.Stuck {
+		if p.dropsClientsOf(s.Virtual) {
+			continue
+		}
 		if p.background {
 			p.reportUnanswered(s)
 			continue
@@ -195,6 +207,15 @@ func (p *patient) checkStuck() {
 	}
 }
 
+// conntrackFull allows for 2 % of free entries, because those of a full table keep expiring.
+func (t Tables) conntrackFull() bool {
+	return t.ConntrackMax > 0 && t.Conntrack >= t.ConntrackMax-t.ConntrackMax/50
+}
+
+func (t Tables) growConntrack() string {
+	return setSysctl(fmt.Sprintf("net.netfilter.nf_conntrack_max=%d", 4*t.ConntrackMax))
+}
+
 func (p *patient) checkTables() {
 	t := p.Tables
 	const slow = "long hash chains slow down the lookup of every packet"
@@ -212,7 +233,7 @@ func (p *patient) checkTables() {
 		f.Why, f.Note = slow, "the change takes effect after a reboot"
 	}
 	if t.ConntrackMax > 0 && t.Conntrack > t.ConntrackMax/10*8 {
-		p.add(Critical, setSysctl(fmt.Sprintf("net.netfilter.nf_conntrack_max=%d", 4*t.ConntrackMax)),
+		p.add(Critical, t.growConntrack(),
 			"the conntrack table has %d of at most %d entries", t.Conntrack, t.ConntrackMax)
 	}
 	if t.NeighboursMax > 0 && t.Neighbours > t.NeighboursMax/10*8 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"quorate/bfd"
@@ -53,27 +54,6 @@ func packetChecks() []Check {
 	}
 }
 
-// passes tells of everything that drops a packet.
-func (p *patient) passes(h Harm, k firewall.Packet, what string) {
-	k.State = cmp.Or(k.State, "new")
-	for _, d := range p.rules.Drops(k) {
-		if p.isOurs(d.Table) {
-			continue
-		}
-		fix, last := d.Allow(k)
-		where := fmt.Sprintf("chain %q of %s table %q", d.Chain, d.Program, d.Table)
-		if d.Program == "nft" {
-			where = fmt.Sprintf("chain %q of nftables table %q", d.Chain, d.Family+" "+d.Table)
-		}
-		p.add(h, fix, "the firewall drops %s: %s (%s)", what, where, d.Rule).Note = last
-	}
-}
-
-// isOurs says whether a table is clusterd's own: it refuses what no owner here answers for.
-func (p *patient) isOurs(table string) bool {
-	return strings.HasPrefix(table, "quorate") || p.Config != nil && table == p.Config.Global.Nftables.V
-}
-
 // group is where the adverts of an instance go.
 func group(c *config.Config, i *config.Instance) netip.Addr {
 	g := c.Global.McastGroup4.V
@@ -112,19 +92,32 @@ func (p *patient) filterVRRP() {
 					Proto: proto}, fmt.Sprintf("incoming VRRP adverts from %s on %s", u.Addr, dev))
 			}
 		} else {
-			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Dst: to[0], Proto: proto},
-				"incoming VRRP adverts on "+dev)
-			for _, o := range p.Peers { // a rule may drop only one director's packets
-				if i.Family.V != 6 && !i.McastSrcIP.Set && o.Addr.Is4() && !p.own(dev, o.Addr).IsUnspecified() {
-					p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Src: o.Addr, Dst: to[0],
-						Proto: proto}, fmt.Sprintf("incoming VRRP adverts from %s on %s", o.Addr, dev))
-				}
-			}
+			p.filterMulticast(i, firewall.Packet{Hook: firewall.Input, In: dev, Dst: to[0], Proto: proto})
 		}
 		for _, a := range to {
 			p.passes(Critical, firewall.Packet{Hook: firewall.Output, Out: dev, Dst: a, Proto: proto},
 				"outgoing VRRP adverts on "+dev)
 		}
+	}
+}
+
+// filterMulticast checks incoming adverts from anywhere, and then from each director, because a rule may
+// drop or admit only some sources.
+func (p *patient) filterMulticast(i *config.Instance, k firewall.Packet) {
+	var sources []netip.Addr
+	for _, o := range p.Peers {
+		sendsFromOwn := i.Family.V != 6 && !i.McastSrcIP.Set
+		if sendsFromOwn && o.Addr.Is4() && !p.own(k.In, o.Addr).IsUnspecified() {
+			sources = append(sources, o.Addr)
+		}
+	}
+	fate := p.follow(k)
+	if len(sources) > 0 {
+		_, fate = splitAllowLists(fate)
+	}
+	p.reportFate(Critical, k, fate, "incoming VRRP adverts on "+k.In, "")
+	for _, k.Src = range sources {
+		p.passes(Critical, k, fmt.Sprintf("incoming VRRP adverts from %s on %s", k.Src, k.In))
 	}
 }
 
@@ -248,34 +241,8 @@ func (p *patient) filteredServices(each func(v *config.VirtualServer, dev string
 
 var protocols = map[string]int{"TCP": tcp, "UDP": udp, "SCTP": 132}
 
-// filterProbed checks the ports that vip_probe names, and those of built-in checks. The latter get only a remark,
-// because a check may test a port that is meant to be closed.
-func (p *patient) filterProbed() {
-	p.vips(func(a netip.Addr, dev string, _ *config.Instance) {
-		check := func(t netip.AddrPort, harm Harm, why string) {
-			if t.Addr() != a {
-				return
-			}
-			before := len(p.found)
-			p.vip, p.service = a, t
-			p.passes(harm, firewall.Packet{Hook: firewall.Input, In: dev, Dst: a, Proto: tcp,
-				DPort: int(t.Port()), Flags: "syn"}, "client packets to tcp "+t.String())
-			p.vip, p.service = netip.Addr{}, netip.AddrPort{}
-			for n := before; n < len(p.found); n++ {
-				p.found[n].Why = why
-			}
-		}
-		for _, t := range p.Config.Cluster.Probes {
-			check(t.V, Critical, "clients cannot reach the program that listens on this port")
-		}
-		for _, t := range p.Config.CheckedPorts() {
-			check(t, Remark, "a built-in check tests this port; if clients use it too, they cannot connect")
-		}
-	})
-}
-
 func (p *patient) filterServices() {
-	p.filterProbed()
+	p.filterLocalPorts()
 	second := "new" // to connection tracking, for answers take another way
 	if p.sysctl("net/netfilter/nf_conntrack_tcp_loose") == 0 {
 		second = "invalid"
@@ -286,28 +253,17 @@ func (p *patient) filterServices() {
 			Flags: "syn"}
 		what := fmt.Sprintf("client packets to %s %s", strings.ToLower(v.Protocol.V),
 			netip.AddrPortFrom(v.Addr.V, uint16(v.Port.V)))
-		p.passes(Critical, k, what)
-		if k.Proto != tcp || len(p.rules.Drops(withState(k, "new"))) > 0 {
-			return
-		}
-		k.Flags, k.State = "ack", second
-		for _, r := range v.RealServers {
-			if r.LBKind.V != "NAT" {
-				before := len(p.found)
-				p.passes(Critical, k, what+" after the SYN")
-				for n := before; n < len(p.found); n++ {
-					p.found[n].Why = "with DR or TUN, replies bypass this director, so its firewall never " +
-						"sees the full handshake and does not treat the connection as established"
-				}
-				return
-			}
+		fate := p.admitsClients(Critical, k, what, "")
+		oneWay := slices.ContainsFunc(v.RealServers,
+			func(r *config.RealServer) bool { return r.LBKind.V != "NAT" })
+		reachesIPVS := len(fate.Drops) == 0 && !fate.Translated
+		if k.Proto == tcp && oneWay && reachesIPVS {
+			k.Flags, k.State = "ack", second
+			p.admitsClients(Critical, k, what+" after the SYN", "with DR or TUN, replies bypass this "+
+				"director, so its firewall never sees the full handshake and does not treat the connection "+
+				"as established")
 		}
 	})
-}
-
-func withState(k firewall.Packet, state string) firewall.Packet {
-	k.State = state
-	return k
 }
 
 func (p *patient) filterAnswers() {

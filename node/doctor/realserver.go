@@ -142,16 +142,18 @@ func (p *patient) serverFilter() {
 			in = s.device()
 		}
 		if s.Port > 0 {
-			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: in, Dst: s.VIP, Proto: tcp,
-				DPort: s.Port, Flags: "syn"},
-				"client packets to "+netip.AddrPortFrom(s.VIP, uint16(s.Port)).String())
+			to := netip.AddrPortFrom(s.VIP, uint16(s.Port))
+			if p.admitsClients(Critical, clientSYN(in, to), "client packets to "+to.String(), "").Translated {
+				p.redirected = append(p.redirected, to)
+			}
 		}
 	}
 }
 
 func (p *patient) serverListens() {
 	for _, s := range p.Serves {
-		if s.Port == 0 || p.Listening == nil {
+		redirected := slices.Contains(p.redirected, netip.AddrPortFrom(s.VIP, uint16(s.Port)))
+		if s.Port == 0 || p.Listening == nil || redirected {
 			continue
 		}
 		var elsewhere []string
@@ -160,8 +162,7 @@ func (p *patient) serverListens() {
 				return false
 			}
 			elsewhere = append(elsewhere, l.String())
-			// who listens on [::] takes IPv4 as well, unless it was told not to
-			return l.Addr() == s.VIP || l.Addr().IsUnspecified() && (l.Addr().Is6() || s.VIP.Is4())
+			return acceptsFor(l, s.VIP)
 		}) {
 			continue
 		}
