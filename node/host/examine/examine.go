@@ -87,6 +87,14 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 
 // DataPath runs the checks that find lost client traffic. It sends nothing on the network.
 func DataPath(ctx context.Context, cfg *config.Config) []doctor.Finding {
+	findings, _ := ClientPath(ctx, cfg)
+	return findings
+}
+
+// ClientPath is DataPath, and also returns the vip_probe ports that a DNAT, redirect or TPROXY rule
+// translates, or may translate. Those need no local listener.
+func ClientPath(ctx context.Context,
+	cfg *config.Config) (findings []doctor.Finding, redirected []netip.AddrPort) {
 	ctx, cancel := context.WithTimeout(ctx, Limit)
 	defer cancel()
 	var f doctor.Facts
@@ -94,6 +102,7 @@ func DataPath(ctx context.Context, cfg *config.Config) []doctor.Finding {
 	sysctls(&f)
 	defaultRoutes(&f)
 	firewalls(ctx, &f)
+	conntrack(&f.Tables)
 	sample := 2000 // this runs in the background, where reading a large table would cost more than sync does
 	if cfg != nil {
 		for _, v := range cfg.VirtualServers {
@@ -101,7 +110,7 @@ func DataPath(ctx context.Context, cfg *config.Config) []doctor.Finding {
 		}
 	}
 	stuck(ctx, &f, cfg, sample)
-	return doctor.DataPath(doctor.Case{Config: cfg}, f)
+	return doctor.ClientPath(doctor.Case{Config: cfg}, f)
 }
 
 // noSpeaker says why clusterbgp cannot be found, if the configuration has a bgp block.
@@ -322,10 +331,14 @@ func number(path string) int {
 	return n
 }
 
-func tables(f *doctor.Facts) {
-	t := &f.Tables
+func conntrack(t *doctor.Tables) {
 	t.Conntrack = number("/proc/sys/net/netfilter/nf_conntrack_count")
 	t.ConntrackMax = number("/proc/sys/net/netfilter/nf_conntrack_max")
+}
+
+func tables(f *doctor.Facts) {
+	t := &f.Tables
+	conntrack(t)
 	t.Neighbours = max(0, lines("/proc/thread-self/net/arp")-1)
 	t.NeighboursMax = number("/proc/sys/net/ipv4/neigh/default/gc_thresh3")
 	t.IPVSSize, t.IPVSSizeNext = conntab.MaxBuckets(os.DirFS("/")), conntab.NextBuckets(os.DirFS("/"))

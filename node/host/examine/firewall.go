@@ -40,7 +40,12 @@ func firewalls(ctx context.Context, f *doctor.Facts) {
 	if os.Geteuid() != 0 {
 		return
 	}
-	if err := probeNFTables(); err != nil {
+	switch err := probeNFTables(); {
+	case errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE): // the kernel was never asked
+		f.Unseen = append(f.Unseen, "nftables: no file descriptor is free; raise LimitNOFILE of "+
+			"clusterd.service, or the sysctl fs.file-max ("+err.Error()+")")
+		return
+	case err != nil:
 		f.NFTables = err.Error()
 	}
 	seen := map[string]bool{}
