@@ -7,6 +7,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/serving"
 	"quorate/node"
 )
 
@@ -29,7 +30,7 @@ func (s *Server) shareLoss(list []node.InstanceStatus) {
 		return
 	}
 	for _, c := range s.fleet.Own().Conditions {
-		if c.Kind == node.EventPathFinding && c.Case == fitness.Loss {
+		if serving.IsLoss(c) {
 			s.fleet.NoteLoss(s.self.ID().ID, c)
 			_ = s.peers.Publish(topicLoss, cluster.JSON(lossNotice{c.Text, c.Todo})) // it fails only for an invalid topic
 			return

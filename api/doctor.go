@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorate/internal/program/control"
+	"quorate/internal/rules/fitness"
 	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/node/doctor"
@@ -74,6 +75,9 @@ func AddConditions(r *doctor.Report, list []node.Condition) {
 			Why: "also shown by clusterctl status"}
 		if c.Kind == node.EventPathProbe && c.Critical {
 			f.Note = "run clusterctl doctor on the VIP's owner, and check that the service listens on the VIP"
+		}
+		if c.Case == fitness.ClientsConnect { // it answers another director's finding
+			continue
 		}
 		if c.Subject != "" {
 			f.Found = c.Subject + ": " + f.Found

@@ -54,6 +54,7 @@ func (d *daemon) configureWorker(ev node.Configure) {
 	if ev.Config == nil || d.w.opt.Programs[d.Name] == FRR || d.proc == nil || d.proc.checkerDown {
 		return
 	}
+	defer d.configurePaths(ev.Config)
 	if d.checks == nil {
 		if len(ev.Config.VirtualServers) == 0 && len(d.kept.Keys)+len(d.applied.Checkpoint) == 0 && !d.hasBGP() {
 			d.proc.unserved = ev
@@ -78,6 +79,9 @@ func (d *daemon) endWorker() {
 		d.k.DropConns()
 	}
 	d.checks = nil
+	if d.proc != nil {
+		d.proc.paths = nil
+	}
 }
 
 // feedWorker gives the machine an event and carries out its actions until it rests.
@@ -152,7 +156,8 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 		}
 	case node.Fitness:
 		if d.ours {
-			d.feed(a)
+			d.proc.surveyed = a.Report
+			d.tellFitness(true)
 		}
 	case node.TuneIPVS:
 		d.tune(a)
@@ -230,6 +235,9 @@ func (d *daemon) present(c *worker) []netip.Addr {
 
 // tellPresent tells the worker when an address that it asks for has come or gone.
 func (d *daemon) tellPresent() {
+	if p := d.paths(); p != nil {
+		p.later(0, p.tellHeld)
+	}
 	if c := d.checks; c != nil && len(c.vips) > 0 {
 		if old := c.here; !slices.Equal(old, d.present(c)) {
 			d.feedWorker(node.Present{Addrs: c.here})

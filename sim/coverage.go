@@ -103,6 +103,7 @@ func Sometimes() []string {
 		"check.up", "check.down", "owner with no real servers left",
 		"connection to a dead real server",
 		"health check results restored after a daemon crash",
+		"automatic failover",
 	}
 }
 

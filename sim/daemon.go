@@ -9,6 +9,8 @@ import (
 	"quorate/cluster/holder"
 	"quorate/cluster/replica"
 	"quorate/config"
+	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/pathcheck"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/announce"
@@ -48,6 +50,7 @@ type daemon struct {
 	scripts   map[string]scriptState
 	tracked   map[string]int // by block and name
 	wall      time.Duration  // offset of the wall clock
+	outside   surroundings   // nil in a scenario
 	probation time.Duration  // of the process that is being started
 
 	want      holder.Want      // the VIP leases that the vrrp worker asks for
@@ -71,6 +74,8 @@ type runDir struct {
 	kept     node.RememberServices
 	leased   holder.Holding
 	applied  announce.Apply
+
+	pathMemory pathcheck.Memory
 }
 
 // stateDir is what survives a reboot.
@@ -103,6 +108,10 @@ type process struct {
 	mute     []node.Mute             // whose adverts it was told do not get out
 	// unserved is the last configuration without virtual servers, before there is a worker for them
 	unserved node.Configure
+
+	paths    *pathWorker // nil until it is needed, and while the checker worker is down
+	healer   *healer
+	surveyed fitness.Report // the checker worker's findings about real servers
 
 	stopping                       bool // it has withdrawn its routes
 	checkerDown, speakerDown       bool // the worker was killed

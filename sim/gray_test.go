@@ -9,27 +9,34 @@ import (
 	"time"
 
 	"quorate/internal/harness/testenv"
+	"quorate/internal/rules/clients"
 	"quorate/internal/rules/fitness"
-	healing "quorate/internal/rules/heal"
 	"quorate/node"
 )
 
 // grayLimits are the times of docs/failover.md within which a fault of the owner alone is healed.
 var grayLimits = map[string]time.Duration{fitness.NoRoute: 10 * time.Second, fitness.Gateway: 10 * time.Second,
 	fitness.MTU: 30 * time.Second, fitness.Loss: 30 * time.Second, grayFirewall: time.Minute, grayACL: time.Minute,
-	grayNoServer: time.Minute}
+	grayNoServer: time.Minute, grayAllowList: time.Minute}
 
 // grayRun is a cluster with gray faults and pauses.
 type grayRun struct {
 	*schedule
-	w           *World
-	hosts       []*grayHost
-	noise, loss float64 // of a round trip through a sound port, and a lossy one
-	hasClients  bool    // without any, the ACL is assumed to let the director's own probes out
-	injected    []grayInjection
-	moves       []node.VIPOrder // automatic ones, without returns
-	movedAt     time.Duration
-	returned    bool
+	w            *World
+	hosts        []*grayHost
+	noise, loss  float64 // of a round trip through a sound port, and a lossy one
+	hasClients   bool
+	population   uint32 // of client addresses
+	ignoresPings bool   // the router has never answered any
+	limitsPings  bool
+	requests     uint32
+	requestAt    time.Duration
+	sent         []clients.Segment // on their way
+	judged       int               // of World.healings
+	injected     []grayInjection
+	moves        []node.VIPOrder // automatic ones, without returns
+	movedAt      time.Duration
+	returned     bool
 }
 
 type grayInjection struct {
@@ -39,24 +46,24 @@ type grayInjection struct {
 	from, till time.Duration
 }
 
-func newGrayRun(t *testing.T, seed uint64) *grayRun {
+func newGrayRun(t *testing.T, seed uint64, needsClients bool) *grayRun {
 	r := &grayRun{schedule: newSchedule(t, seed)}
 	r.nodes = []string{"d1", "d2", "d3"}[:2+r.dice.IntN(2)]
 	r.loss = []float64{0.3, 0.51}[r.dice.IntN(2)] // in one direction or in both
-	r.hasClients = r.dice.IntN(3) > 0
+	r.hasClients = r.dice.IntN(3) > 0 || needsClients
+	r.population, r.ignoresPings = []uint32{1, 3, 250}[r.dice.IntN(3)], r.dice.IntN(4) == 0
+	r.limitsPings = r.dice.IntN(4) == 0
 	r.do("world nodes=(%s) seed=%d", strings.Join(r.nodes, ","), seed)
 	r.settings = []string{"", "", " nopreempt\n"}[r.dice.IntN(3)]
-	r.cluster = "cluster {\n heal on\n " + []string{"", "dead_interval 0.3"}[r.dice.IntN(2)] + "\n}"
+	r.cluster = "cluster {\n heal on\n vip_probe 10.0.0.100 80\n " + []string{"", "dead_interval 0.3"}[r.dice.IntN(2)] + "\n}"
 	r.push("")
-	r.do("run 1s")
 	r.w = r.s.World()
 	for _, d := range r.w.members {
-		h := &grayHost{daemon: d, r: r, faults: map[string]int{}, asking: map[*grayHost]bool{}}
+		h := &grayHost{daemon: d, r: r}
 		if r.dice.IntN(4) == 0 {
-			h.skew = r.upTo(time.Hour) - 30*time.Minute
+			d.wall = r.upTo(time.Hour) - 30*time.Minute
 		}
-		r.hosts = append(r.hosts, h)
-		h.later(r.upTo(time.Second), h.housekeep)
+		r.hosts, d.outside = append(r.hosts, h), h
 	}
 	r.run(15*time.Second + r.upTo(32*time.Second))
 	return r
@@ -64,7 +71,16 @@ func newGrayRun(t *testing.T, seed uint64) *grayRun {
 
 func (r *grayRun) upTo(d time.Duration) time.Duration { return time.Duration(r.dice.Int64N(int64(d))) }
 
-func (r *grayRun) run(d time.Duration) { r.do("run %dms", d.Milliseconds()+1) }
+// run lets time pass, and judges the automatic failovers by the injected faults.
+func (r *grayRun) run(d time.Duration) {
+	operators := slices.DeleteFunc(slices.Clone(r.w.orders), func(o node.VIPOrder) bool { return o.By != "operator" })
+	r.do("run %dms", d.Milliseconds()+1)
+	for ; r.judged < len(r.w.healings); r.judged++ {
+		h := r.w.healings[r.judged]
+		fmt.Fprintf(&r.script, "# %v: %s takes over from %s: %s\n", h.at, h.Node, h.Replaces, h.Why)
+		r.judge(h, operators)
+	}
+}
 
 func (r *grayRun) owner() (owner *grayHost) {
 	for _, h := range r.hosts {
@@ -82,34 +98,14 @@ func (r *grayRun) inject(fault string, lasts time.Duration, hosts ...*grayHost) 
 		f.till = f.from + lasts
 		fmt.Fprintf(&r.script, "# %s on %s from %v to %v\n", fault, h.Name, f.from, f.till)
 		r.injected = append(r.injected, f)
-		r.w.after(f.from-r.w.Now(), func() { h.faults[fault]++ })
-		r.w.after(f.till-r.w.Now(), func() { h.faults[fault]-- })
 	}
-}
-
-// write is the store's compare-and-swap. It judges each automatic failover by the injected faults.
-func (r *grayRun) write(a healing.Write) {
-	running := len(slices.DeleteFunc(slices.Clone(r.hosts), func(h *grayHost) bool { return !h.runs() }))
-	if 2*running <= len(r.hosts) || !slices.EqualFunc(r.w.orders, a.Old, node.VIPOrder.Same) {
-		return
-	}
-	for _, o := range a.New {
-		if slices.ContainsFunc(a.Old, o.Same) {
-			continue
-		}
-		fmt.Fprintf(&r.script, "# %v: %s takes over from %s: %s\n", r.w.Now(), o.Node, o.Replaces, o.Finding)
-		if r.judge(o); !o.Until.IsZero() {
-			r.w.after(o.Until.Sub(o.Time), func() { r.w.expire(o) })
-		}
-	}
-	r.w.setOrders(a.New)
 }
 
 // grayMemory is for how long after its end a fault justifies a move: the age of evidence, and a delayed write.
 const grayMemory = 10 * time.Second
 
-func (r *grayRun) judge(o node.VIPOrder) {
-	now := r.w.Now()
+func (r *grayRun) judge(h healed, operators []node.VIPOrder) {
+	now, o := h.at, h.VIPOrder
 	if r.returned = r.returned || !o.Until.IsZero(); !o.Until.IsZero() {
 		if !slices.ContainsFunc(r.injected, func(f grayInjection) bool { return f.on.Name == o.Replaces && f.till > now-grayMemory }) {
 			r.wrong = append(r.wrong, "the VIP returned from a director that served")
@@ -117,25 +113,36 @@ func (r *grayRun) judge(o node.VIPOrder) {
 		return
 	}
 	justified := slices.ContainsFunc(r.injected, func(f grayInjection) bool {
-		// No director can tell whether the switch drops the port for it too, other than by trying.
-		return f.on.Name == o.Replaces && f.from < now && f.till > now-grayMemory && (!f.shared || f.fault == grayACL)
+		// No director can tell whether it has a hidden fault too, other than by trying.
+		hidden := f.fault == grayACL || f.fault == grayAllowList || f.fault == fitness.MTU && r.hidesMTU(now)
+		// Without clients, probes stand for them.
+		harmful := !slices.Contains(grayHarmless, f.fault) || f.fault == grayNoProbes && !r.hasClients
+		hidden = hidden || f.fault == grayNoProbes
+		return f.on.Name == o.Replaces && f.from < now && f.till > now-grayMemory && harmful && (!f.shared || hidden)
 	})
 	switch {
 	case !justified:
 		r.wrong = append(r.wrong, "a needless move for "+o.Finding)
 	case len(r.moves) > 0 && now-r.movedAt < 10*time.Minute:
 		r.wrong = append(r.wrong, "a second move within ten minutes")
-	case slices.ContainsFunc(r.w.orders, func(old node.VIPOrder) bool {
-		return old.By == "operator" && (!old.Drains() || old.Node == o.Node)
+	case slices.ContainsFunc(operators, func(old node.VIPOrder) bool {
+		return old.Until.IsZero() && (!old.Drains() || old.Node == o.Node)
 	}):
 		r.wrong = append(r.wrong, "a move overrules an operator")
 	}
 	r.moves, r.movedAt = append(r.moves, o), now
 }
 
+// hidesMTU reports whether the router has stopped the pings that measure the MTU.
+func (r *grayRun) hidesMTU(now time.Duration) bool {
+	return r.ignoresPings || slices.ContainsFunc(r.injected, func(f grayInjection) bool {
+		return f.fault == grayNoPings && f.from < now && f.till > now-grayMemory
+	})
+}
+
 // disturb adds a fault or a pause, which may overlap with earlier ones.
 func (r *grayRun) disturb() {
-	faults := slices.Sorted(maps.Keys(grayLimits))
+	faults := append(slices.Sorted(maps.Keys(grayLimits)), grayHarmless...)
 	fault, h := faults[r.dice.IntN(len(faults))], r.hosts[r.dice.IntN(len(r.hosts))]
 	lasts := r.upTo([]time.Duration{3 * time.Second, 15 * time.Second, 90 * time.Second}[r.dice.IntN(3)])
 	switch k := r.dice.IntN(12); {
@@ -167,21 +174,13 @@ func graySeeds(usual int64) (first, n uint64) {
 }
 
 func playDisturbances(t *testing.T, seed uint64) *grayRun {
-	r := newGrayRun(t, seed)
+	r := newGrayRun(t, seed, false)
 	r.noise = []float64{0, 0.02}[seed%2]
 	for range 1 + r.dice.IntN(4) {
 		r.disturb()
 	}
 	r.run(45 * time.Second)
 	return r
-}
-
-// The first probe after an outage of all directors is lost by chance.
-func TestOneLostProbeMovesNothing(t *testing.T) {
-	t.Parallel()
-	if r := playDisturbances(t, 52504545331); len(r.wrong) > 0 {
-		t.Errorf("%s\n%s", r.wrong[0], &r.script)
-	}
 }
 
 // No VIP is moved automatically from an owner that serves, or that is no worse than the others.
@@ -206,19 +205,26 @@ func TestNoNeedlessHealing(t *testing.T) {
 func TestHealingTimes(t *testing.T) {
 	t.Parallel()
 	testenv.Heavy(t)
-	first, n := graySeeds(35)
+	first, n := graySeeds(40)
 	faults, took := slices.Sorted(maps.Keys(grayLimits)), map[string][]time.Duration{}
 	for seed := first; seed < first+n; seed++ {
-		r, fault := newGrayRun(t, seed), faults[seed%uint64(len(faults))]
+		fault := faults[seed%uint64(len(faults))]
+		// Probes cannot see the others, and no VIP moves for a fault that nobody suffers.
+		seenByProbes := slices.Contains([]string{fitness.Gateway, grayFirewall, grayACL, grayNoServer}, fault)
+		r := newGrayRun(t, seed, !seenByProbes)
 		old := r.owner()
 		r.inject(fault, 90*time.Second, old)
 		f := r.injected[0]
 		if r.run(f.till - r.w.Now() + 59*time.Second); len(r.moves) != 1 || r.returned || r.owner() == old {
 			t.Fatalf("-schedule %d: the VIP is on %s\n%s", seed, r.owner().Name, &r.script)
 		}
+		if slices.ContainsFunc(old.paths().m.Conditions(), func(c node.Condition) bool { return c.Critical }) {
+			t.Errorf("-schedule %d: the old owner still reports %+v", seed, old.paths().m.Conditions())
+		}
 		took[fault] = append(took[fault], (r.movedAt - f.from).Round(100*time.Millisecond))
 		r.run(45 * time.Second)
-		if returns := r.settings == "" && fault != grayACL; (r.owner() == old) != returns {
+		invisible := fitness.Test{Finding: r.moves[0].Finding}.Service().IsValid() && fault != grayNoServer
+		if returns := r.settings == "" && !invisible; (r.owner() == old) != returns {
 			t.Errorf("-schedule %d: after the repair, the VIP is on %s\n%s", seed, r.owner().Name, &r.script)
 		}
 	}
@@ -231,6 +237,35 @@ func TestHealingTimes(t *testing.T) {
 		}
 		if late := len(all) - inTime; late > 0 && (fault != fitness.Loss || late > len(all)/20) { // loss is a matter of chance
 			t.Errorf("%s: %d moves took longer than %v", fault, late, grayLimits[fault])
+		}
+	}
+}
+
+// No change that costs no client makes an owner's finding more than a note, or a backup unfit.
+func TestHarmlessChanges(t *testing.T) {
+	t.Parallel()
+	testenv.Heavy(t)
+	first, n := graySeeds(30)
+	for seed := first; seed < first+n; seed++ {
+		r, change := newGrayRun(t, seed, true), grayHarmless[seed%uint64(len(grayHarmless))]
+		backups := slices.DeleteFunc(slices.Clone(r.hosts), func(h *grayHost) bool { return h == r.owner() })
+		choices := [][]*grayHost{r.hosts, {r.owner()}, backups}
+		if change == grayWrongFinding { // no connection can refute it on a backup alone
+			choices = choices[:2]
+		}
+		hosts := choices[r.dice.IntN(len(choices))]
+		r.inject(change, time.Hour, hosts...)
+		r.run(25 * time.Second)
+		for range 20 {
+			r.run(3 * time.Second)
+			for _, h := range r.hosts {
+				alarms := slices.DeleteFunc(h.paths().m.Conditions(), func(c node.Condition) bool {
+					return c.Remark || c.Kind == node.EventPathProbe
+				})
+				if unfit := h.proc.m.Status()[0].Fitness.Host; len(alarms)+unfit.Len()+len(r.moves) > 0 {
+					t.Fatalf("-schedule %d: %s has %+v, %v\n%s", seed, h.Name, alarms, unfit, &r.script)
+				}
+			}
 		}
 	}
 }

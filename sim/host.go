@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/cluster/holder"
+	"quorate/internal/rules/pathcheck"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/announce"
@@ -53,7 +54,7 @@ func (h *Host) boot() {
 	h.recordFaults()
 	h.d.held, h.d.signed, h.d.kept, h.d.announced = nil, nil, node.RememberServices{}, nil
 	h.d.leased = holder.Holding{}
-	h.d.applied = announce.Apply{}
+	h.d.applied, h.d.pathMemory = announce.Apply{}, pathcheck.Memory{}
 	h.w.check.Rebooted(h.d.view)
 	h.w.check.Look()
 }
@@ -175,6 +176,12 @@ func (h userspace) ClusterData(from netip.Addr, data []byte) { h.d.inputCluster(
 func (h userspace) SyncMessage(entries []byte, count int) {
 	h.d.heard(entries, count)
 	h.d.multicastSync(entries, count)
+}
+
+func (h userspace) SawSegment(f *wire.Frame) {
+	if p := h.d.paths(); p != nil {
+		p.capture(f)
+	}
 }
 
 func (h userspace) Advert(n *kernel.NIC, p vrrp.Packet) {

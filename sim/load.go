@@ -36,6 +36,7 @@ type load struct {
 	total      time.Duration // of all outages
 	// of connections: how many begun since the last fault verb came to nothing, and why
 	lostSince int
+	failedAt  time.Duration // the last time that one did, or that an answer ended an outage
 	marked    time.Duration // that verb
 	reasons   map[string]int
 	gaps      []Span
@@ -113,7 +114,7 @@ func (l *load) connect() {
 				l.served(a.Server)
 				return
 			}
-			l.lost++
+			l.lost, l.failedAt = l.lost+1, l.h.w.Now()
 			if begun >= l.marked { // else it is of the time before the last fault
 				l.lose(a.Detail)
 			}
@@ -154,7 +155,7 @@ func (l *load) served(server string) {
 	l.good++
 	if outage {
 		l.longest = max(l.longest, gap)
-		l.total += gap
+		l.total, l.failedAt = l.total+gap, now
 		l.gaps = append(l.gaps, Span{From: l.last, To: now, What: "no answer"})
 	}
 	l.unserved += l.overdue()
@@ -186,6 +187,12 @@ func (l *load) noteFallback(server string) {
 	case n > 0 && l.fallbacks[n-1].To == l.last:
 		l.fallbacks[n-1].To = l.h.w.Now()
 	}
+}
+
+// isServedFor reports whether every request of some time has had its answer.
+func (l *load) isServedFor(d time.Duration) bool {
+	now := l.h.w.Now()
+	return now-max(l.begun, l.failedAt) >= d && !l.gapIsOutage(now-l.last) && l.silent() == 0
 }
 
 // overdue is how late the next answer is. Jitter of less than half an interval does not count.
@@ -257,6 +264,9 @@ func (c *held) open() {
 	c.d = c.l.h.k.Dial(kernel.Dialer{Remote: netip.AddrPortFrom(c.l.vip, c.l.port), Timeout: Patience, Stream: c,
 		Done: func(a kernel.Result) {
 			connected := c.d != nil && c.d.Connected()
+			if !a.OK {
+				c.l.failedAt = c.l.h.w.Now()
+			}
 			if c.d = nil; connected {
 				c.l.lost++
 				c.l.broken = append(c.l.broken, neverworse.BrokenConn{Slot: slices.Index(c.l.held, c), Opened: c.since,
@@ -290,6 +300,9 @@ func (c *held) Received(ack uint32, server string) {
 	case c.server != "" && c.server != server:
 		c.d.Close(kernel.Result{Detail: "connection reset by " + server})
 	default:
+		if now := c.l.h.w.Now(); now-c.asked >= tcpFirstRTO {
+			c.l.failedAt = now
+		}
 		c.server, c.waiting = server, false
 		c.l.served(server)
 	}

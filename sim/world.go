@@ -67,7 +67,8 @@ type World struct {
 	seen    map[string]int // situations for Coverage
 	// spread is within which time members activate what a push of that id has brought.
 	spread   map[string]time.Duration
-	orders   []node.VIPOrder  // that count, see Move
+	orders   []node.VIPOrder // that count, see Move
+	healings []healed
 	forecast []directors.Move // of the last Move
 	// activations and faults are recorded for comparisons with plain VRRP, see baseline.go.
 	activations []activation

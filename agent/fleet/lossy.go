@@ -8,7 +8,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/serving"
 	"quorate/node"
 )
 
@@ -55,8 +55,7 @@ func (f *Members) lastLossOf(id uint64) *node.Condition {
 
 // noteReport updates what is known of a member's link from its status.
 func (f *Members) noteReport(id uint64, st *api.NodeStatus) {
-	isLoss := func(c node.Condition) bool { return c.Kind == node.EventPathFinding && c.Case == fitness.Loss }
-	if at := slices.IndexFunc(st.Conditions, isLoss); at >= 0 {
+	if at := slices.IndexFunc(st.Conditions, serving.IsLoss); at >= 0 {
 		f.NoteLoss(id, st.Conditions[at])
 	} else if !f.IsLossy(id) {
 		f.losses.Delete(id)

@@ -7,6 +7,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/internal/rules/fitness"
 	"quorate/internal/rules/forecast"
 	"quorate/internal/rules/problem"
 	"quorate/node"
@@ -25,14 +26,19 @@ func (s *Status) checkCandidate(l VIPLine, c claim, cs []claim) {
 		p := s.note(Critical, problem.OwnerCheck, l.Instance, fmt.Sprintf("%s: a check fails on the owner %s, so "+
 			"clients are probably not served: %s. The VIP stays there because %s", l.Instance, c.node, c.in.Lowered, stays), "")
 		s.blame(p.of(c.node), c, cs)
-		if at := slices.IndexFunc(cs, claim.isSpare); at >= 0 {
+		line := successorsOf(c, cs)
+		drained := slices.IndexFunc(line, func(o forecast.Successor) bool {
+			return o.Bar == forecast.Drained && o.Instance(l.Instance).State == "BACKUP" && o.Fitness.Verdict != fitness.Unfit &&
+				len(o.Instance(l.Instance).Failing) == 0
+		})
+		if spare, found := forecast.Spare(line); found {
 			p.Remedies = nil
-			p.fix("", "clusterctl", "failover", l.Instance, "--to", cs[at].node)
+			p.fix("", "clusterctl", "failover", l.Instance, "--to", spare.Name)
 			p.Todo = "to move the VIP: " + shellescape.QuoteCommand(p.Remedies[0].Command) + "; then " + p.Todo
-		} else if at := slices.IndexFunc(cs, claim.isFit); at >= 0 { // it is drained
+		} else if drained >= 0 {
 			p.Remedies = nil
-			p.fix("", "clusterctl", "undrain", cs[at].node)
-			p.Todo = fmt.Sprintf("%s passes its checks but is drained; if it may serve: %s. Otherwise, %s", cs[at].node,
+			p.fix("", "clusterctl", "undrain", line[drained].Name)
+			p.Todo = fmt.Sprintf("%s passes its checks but is drained; if it may serve: %s. Otherwise, %s", line[drained].Name,
 				shellescape.QuoteCommand(p.Remedies[0].Command), p.Todo)
 		}
 		return
@@ -51,11 +57,15 @@ func (s *Status) checkCandidate(l VIPLine, c claim, cs []claim) {
 	s.blame(s.note(Degraded, code, l.Instance, l.Instance+": "+c.node+" "+text, "").of(c.node), c, cs)
 }
 
-// isFit reports whether a director is a backup with all its checks passing.
-func (c claim) isFit() bool { return c.live && c.in.State == "BACKUP" && len(c.in.Failing) == 0 }
-
-// isSpare reports whether it is also allowed to take the VIP.
-func (c claim) isSpare() bool { return c.isFit() && (c.in.Order == nil || !c.in.Order.Drains()) }
+func successorsOf(owner claim, cs []claim) []forecast.Successor {
+	var live []forecast.Director
+	for _, c := range cs {
+		if c.live {
+			live = append(live, c.by.director())
+		}
+	}
+	return forecast.Successors(owner.by.director(), live, owner.in.Name)
+}
 
 // whyItStays says why no backup preempts an owner. It returns "" if one is about to.
 func whyItStays(owner claim, cs []claim) string {
@@ -128,24 +138,19 @@ func (s *Status) markUnfit(reports []Report) {
 			}
 		}
 	}
-	directors := map[string]forecast.Director{}
-	for _, r := range reports {
-		directors[r.Member.Name] = r.director()
-	}
-	barred := func(director, instance string) Code {
-		return cmp.Or(unfit[[2]string{director}], unfit[[2]string{director, instance}])
-	}
+	directors := directorsOf(reports)
+	s.bars = unfit
 	for k := range s.VIPs {
 		l := &s.VIPs[k]
 		if k == 0 || s.VIPs[k-1].Instance != l.Instance { // the lines of an instance share Next
-			s.rankCandidates(l, directors, func(director string) Code { return barred(director, l.Instance) })
+			s.rankCandidates(l, directors)
 		}
 	}
 	for k := range s.Nodes {
 		n := &s.Nodes[k]
 		if n.State == "ready" && len(n.Instances) > 0 && !slices.ContainsFunc(n.Instances, func(in node.InstanceStatus) bool {
 			failsCheck := in.State == "BACKUP" && directors[n.Name].FailedCheck(in).Name != ""
-			return barred(n.Name, in.Name) == "" && !failsCheck &&
+			return s.barred(n.Name, in.Name) == "" && !failsCheck &&
 				(in.State != "FAULT" || in.Standby != "" || in.Reason != "sync-group" || n.Masters+n.Backups > 0)
 		}) {
 			n.State, n.Error = "impaired", "it cannot serve any VIP"

@@ -12,6 +12,7 @@ import (
 	"quorate/api"
 	"quorate/internal/rules/fitness"
 	"quorate/internal/rules/problem"
+	"quorate/internal/rules/serving"
 	"quorate/node"
 )
 
@@ -139,8 +140,11 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			case outdated(c, r, names, reports), r.Status.SessionDown(c):
 				continue
 			}
-			if c.Kind == node.EventPathProbe && clientsConnect(reports, c.Subject) {
-				c.Critical = false
+			if c.Kind == node.EventPathProbe && serving.Verdict(clientsOf(reports, c.Subject)) == fitness.Passed {
+				c.Critical, c.Remark = false, true
+				if c.Case != fitness.ClientsConnect {
+					c.Text, c.Todo = "test connections to this service have failed, but its clients are served", ""
+				}
 			}
 			f := finding{Condition: c, known: r.Member.Name == s.From, peer: name}
 			if name != "" && slices.Contains(elsewhere, c.Kind) {
@@ -172,7 +176,7 @@ func (s *Status) findings(reports []Report) (all []finding) {
 func addFinding(all []finding, f finding, director string) []finding {
 	at := slices.IndexFunc(all, func(o finding) bool {
 		sameFault := o.Kind == f.Kind && o.Subject == f.Subject && o.Case == f.Case
-		return sameFault && o.Text == f.Text && o.Todo == f.Todo
+		return sameFault && o.Remark == f.Remark && o.Text == f.Text && o.Todo == f.Todo
 	})
 	if at < 0 {
 		at, all = len(all), append(all, f)
@@ -216,7 +220,7 @@ func (f finding) words() (subject, text, todo string) {
 	if f.Kind == node.EventCertificateExpiry { // its remedy says where it applies
 		return subject, text, todo
 	}
-	if f.Kind == node.EventPathFinding && f.Case == fitness.Loss && len(f.on) > 1 {
+	if serving.IsLoss(f.Condition) && len(f.on) > 1 {
 		return subject, text, "check the switches and the gateway that " + on + " share. A failover between them does not help"
 	}
 	if !slices.Contains(elsewhere, f.Kind) && todo != "" {

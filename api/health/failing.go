@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"al.essio.dev/pkg/shellescape"
@@ -11,7 +12,9 @@ import (
 	"quorate/internal/rules/fitness"
 	"quorate/internal/rules/forecast"
 	"quorate/internal/rules/problem"
+	"quorate/internal/rules/serving"
 	"quorate/node"
+	"quorate/vrrp"
 )
 
 // maxFailovers limits the commands that one problem recommends.
@@ -19,8 +22,7 @@ const maxFailovers = 3
 
 // hasBadLink reports whether a director has found a fault on the path to its gateway. It is then no witness against others.
 func (r Report) hasBadLink() bool {
-	return slices.ContainsFunc(r.Status.Conditions,
-		func(c node.Condition) bool { return c.Kind == node.EventPathFinding && fitness.OfLink(string(c.Case)) })
+	return slices.ContainsFunc(r.Status.Conditions, serving.IsLinkFault)
 }
 
 // repairLoss replaces the remedies for symptoms of packet loss. Those would stop or restart sound daemons.
@@ -32,9 +34,8 @@ func (r Report) reportsLoss() bool {
 	if r.Status == nil {
 		return false
 	}
-	found := func(c node.Condition) bool { return c.Kind == node.EventPathFinding && c.Case == fitness.Loss }
 	suspected := func(in node.InstanceStatus) bool { return fitness.MayLosePackets(in.Fitness) }
-	return slices.ContainsFunc(r.Status.Conditions, found) || slices.ContainsFunc(r.Status.Instances, suspected)
+	return slices.ContainsFunc(r.Status.Conditions, serving.IsLoss) || slices.ContainsFunc(r.Status.Instances, suspected)
 }
 
 // losesPackets reports whether a member's silence can be due to the packet loss that it has announced.
@@ -71,17 +72,25 @@ func probesFail(reports []Report, service string) bool {
 	})
 }
 
-// clientsConnect reports whether the owner of a service has seen real clients, although probes fail.
-func clientsConnect(reports []Report, service string) bool {
-	return slices.ContainsFunc(reports, func(r Report) bool {
-		return r.Status != nil && slices.ContainsFunc(r.Status.Conditions,
-			func(c node.Condition) bool { return c.Case == fitness.ClientsConnect && c.Subject == service })
-	})
+// clientsOf returns how the owner of a service sees its real clients, or "".
+func clientsOf(reports []Report, service string) (state fitness.ClientState) {
+	addr, _ := netip.ParseAddrPort(service)
+	for _, r := range reports {
+		if r.Status != nil {
+			state = cmp.Or(state, serving.Owner{Probes: r.Status.Probes, Conditions: r.Status.Conditions}.Clients(addr))
+		}
+	}
+	return state
+}
+
+// isLoss reports whether a problem is packet loss on a director's link.
+func (p Problem) isLoss() bool {
+	return serving.IsLoss(node.Condition{Kind: p.Kind, Case: vrrp.Case(p.Case), Remark: p.Verdict == Healthy})
 }
 
 // isOwnLoss reports whether a problem is packet loss on the link of the director that was asked.
 func (s *Status) isOwnLoss(p Problem) bool {
-	return p.Kind == node.EventPathFinding && p.Case == fitness.Loss && p.Concerns(s.From)
+	return p.isLoss() && p.Concerns(s.From)
 }
 
 // consequencesOf returns the codes that a problem can explain. A director that loses packets misses the answers of
@@ -92,7 +101,7 @@ func (s *Status) consequencesOf(p Problem) []Code {
 		return slices.Concat(codes, []Code{problem.Unreachable, problem.Unreached, problem.NoQuorum,
 			Code(node.EventVRRPDeaf), Code(node.EventVRRPClaimed)})
 	}
-	if p.Kind == node.EventPathFinding && p.Case == fitness.Loss {
+	if p.isLoss() {
 		return slices.Concat(codes, []Code{problem.Unreachable})
 	}
 	return codes
@@ -112,7 +121,15 @@ func (s *Status) noteHealing(o node.VIPOrder, instance string) {
 		as("moved").of(o.Replaces)
 }
 
-// mergeFailingOwners makes a host check critical if it fails on an owner while a backup that passes it could serve.
+func hasProvenFinding(reports []Report, director, name string) bool {
+	return slices.ContainsFunc(reports, func(r Report) bool {
+		proves := func(c node.Condition) bool { return serving.IsProven(c) && string(c.Case) == name }
+		return r.Member.Name == director && r.Status != nil && slices.ContainsFunc(r.Status.Conditions, proves)
+	})
+}
+
+// mergeFailingOwners recommends a failover for a finding of an owner, if a backup without it could serve. The owner
+// has made the finding critical if it sees clients fail. One that stands for unseen clients becomes critical here.
 // It must follow markUnfit.
 func (s *Status) mergeFailingOwners(reports []Report) {
 	instances := map[[2]string]*node.InstanceStatus{} // by director and name
@@ -124,10 +141,11 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 			instances[[2]string{r.Member.Name, in.Name}] = &r.Status.Instances[k]
 		}
 	}
+	directors := directorsOf(reports)
 	leased := slices.ContainsFunc(reports, Report.leased) // without quorum, a drained owner would have no successor
 	for k := range s.Problems {
 		p := &s.Problems[k]
-		if p.Kind != node.EventPathFinding {
+		if p.Kind != node.EventPathFinding || p.Verdict == Healthy {
 			continue
 		}
 		fails := func(director, instance string) bool {
@@ -144,17 +162,24 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 			if owned == nil || owned.Fitness == nil || !slices.Contains(p.On, l.Owner) || !fails(l.Owner, l.Instance) {
 				continue
 			}
-			at := slices.IndexFunc(l.Next, func(c Candidate) bool {
-				return c.State == "BACKUP" && c.Fitness.Verdict == fitness.Fit && c.Unfit == "" && !fails(c.Node, l.Instance)
-			})
-			if at >= 0 || p.Case == fitness.NoRoute { // without a route, there is no doubt that clients fail
-				p.Verdict = Critical
-			}
-			if at < 0 {
+			if p.Case == fitness.Clients && !s.servedBy(p.Subject, l.Instance) {
 				continue
 			}
-			to := instances[[2]string{l.Next[at].Node, l.Instance}]
-			movable := forecast.Yields(*owned) && (to.Order == nil || !to.Order.Drains())
+			line := slices.DeleteFunc(s.successors(l, directors), func(c forecast.Successor) bool {
+				return c.Fitness.Verdict != fitness.Fit || fails(c.Name, l.Instance)
+			})
+			to, found := forecast.Spare(line)
+			proven := hasProvenFinding(reports, l.Owner, p.Case)
+			contrast := slices.ContainsFunc(line, func(c forecast.Successor) bool {
+				return c.Bar == forecast.Drained || !c.Bar.IsFinal()
+			})
+			if proven && (contrast || p.Case == fitness.NoRoute) { // without a route, there is no doubt
+				p.Verdict = Critical
+			}
+			if !found {
+				continue
+			}
+			movable := forecast.Yields(*owned)
 			if !s.Quorum { // the fault itself can cost a pair its quorum
 				if movable && !leased && len(p.Remedies) == 0 {
 					p.fix(l.Owner, "clusterctl", "drain", l.Owner, "--local")
@@ -163,10 +188,10 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 			}
 			if unit := cmp.Or(owned.Group, l.Instance); movable && !moved[unit] && len(moved) < maxFailovers {
 				moved[unit] = true
-				p.fix("", "clusterctl", "failover", l.Instance, "--to", l.Next[at].Node)
+				p.fix("", "clusterctl", "failover", l.Instance, "--to", to.Name)
 			}
 		}
-		quorumMayEnd := p.Case == fitness.Loss && len(p.On) == 1
+		quorumMayEnd := p.isLoss() && len(p.On) == 1
 		if quorumMayEnd && len(moved) > 0 && !leased {
 			p.Todo += fmt.Sprintf(". If the failover finds no quorum, run on %s: clusterctl drain %s --local", p.On[0],
 				shellescape.Quote(p.On[0]))

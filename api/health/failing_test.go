@@ -36,7 +36,7 @@ wrong d2 link.loss d1 text=loss
 			if r.Status.Instances[0].Fitness = facts; strings.Contains(faulty, r.Member.Name) {
 				facts.Host.Add(fitness.Gateway)
 				r.Status.Conditions = append(r.Status.Conditions,
-					node.Condition{Kind: node.EventPathFinding, Case: fitness.Gateway, Text: "no route"})
+					node.Condition{Kind: node.EventPathFinding, Case: fitness.Gateway, Text: "no route", Last: apitest.Now})
 			}
 		}
 		var got []string

@@ -60,27 +60,54 @@ func (s *Status) checkHeir(instance string, owner, elected, fittest forecast.Dir
 		as("unfit-successor").of(elected.Name).fix("", "clusterctl", "drain", elected.Name)
 }
 
-// rankCandidates judges the backups of a VIP, and puts them in the order in which a drain would choose them. barred
-// returns a problem that keeps a director from owning the instance at all.
-func (s *Status) rankCandidates(l *VIPLine, directors map[string]forecast.Director, barred func(director string) Code) {
+// directorsOf returns what a forecast needs of each report, by name.
+func directorsOf(reports []Report) map[string]forecast.Director {
+	directors := map[string]forecast.Director{}
+	for _, r := range reports {
+		directors[r.Member.Name] = r.director()
+	}
+	return directors
+}
+
+// successors returns the candidates of a VIP in the order in which a drain would choose them, without those that a
+// problem keeps from owning it at all.
+func (s *Status) successors(l VIPLine, directors map[string]forecast.Director) []forecast.Successor {
+	var backups []forecast.Director
+	for _, c := range l.Next {
+		if c.State == "BACKUP" && s.barred(c.Node, l.Instance) == "" {
+			backups = append(backups, directors[c.Node])
+		}
+	}
+	return forecast.Successors(directors[l.Owner], backups, l.Instance)
+}
+
+func (s *Status) barred(director, instance string) Code {
+	return cmp.Or(s.bars[[2]string{director}], s.bars[[2]string{director, instance}])
+}
+
+// rankCandidates judges the backups of a VIP, and puts them in order.
+func (s *Status) rankCandidates(l *VIPLine, directors map[string]forecast.Director) {
+	line := s.successors(*l, directors)
+	place := func(c Candidate) int {
+		return slices.IndexFunc(line, func(d forecast.Successor) bool { return d.Name == c.Node })
+	}
 	var backups []forecast.Director
 	for k := range l.Next {
 		c := &l.Next[k]
 		if c.State != "BACKUP" {
 			continue
 		}
-		answer := forecast.Fitness(directors[c.Node], directors[l.Owner], l.Instance)
-		c.Fitness, c.Unfit = answer, cmp.Or(barred(c.Node), unfitCode(answer))
-		if barred(c.Node) == "" {
-			backups = append(backups, directors[c.Node])
+		c.Fitness = forecast.Fitness(directors[c.Node], directors[l.Owner], l.Instance)
+		c.Unfit = cmp.Or(s.barred(c.Node, l.Instance), unfitCode(c.Fitness))
+		if at := place(*c); at >= 0 {
+			backups = append(backups, line[at].Director)
+			if line[at].Bar == forecast.Suspected {
+				c.Unfit = cmp.Or(c.Unfit, Code(node.EventVRRPHealing))
+			}
 		}
 	}
-	line := forecast.Line(backups, l.Instance)
-	if len(line) > 1 && l.Owner != "" {
-		s.checkHeir(l.Instance, directors[l.Owner], forecast.ByPriority(backups, l.Instance)[0], line[0])
-	}
-	place := func(c Candidate) int {
-		return slices.IndexFunc(line, func(d forecast.Director) bool { return d.Name == c.Node })
+	if len(line) > 1 && l.Owner != "" && !line[0].Bar.IsFinal() {
+		s.checkHeir(l.Instance, directors[l.Owner], forecast.ByPriority(backups, l.Instance)[0], line[0].Director)
 	}
 	slices.SortStableFunc(l.Next, func(a, b Candidate) int {
 		return cmp.Or(api.CompareBool(place(a) < 0, place(b) < 0), cmp.Compare(place(a), place(b)))

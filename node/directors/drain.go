@@ -72,16 +72,16 @@ const steerFor = 10 * time.Second
 // choose by priority, so a fitter director gets a brief failover, which is added to orders.
 func (d All) successor(in node.InstanceStatus, drain node.VIPOrder,
 	orders []node.VIPOrder) (to, why string, _ []node.VIPOrder) {
-	backups, why := d.backups(in, drain.Node)
+	backups, why := d.backups(claim{drain.Node, in})
 	if len(backups) == 0 {
 		return "", why, orders
 	}
-	if next := forecast.Line(d.unsuspected(slices.Clone(backups), in.Name), in.Name)[0].Name; len(backups) > 1 {
+	if next := backups[0].Name; len(backups) > 1 {
 		if handed, did := d.handOn(in, next, drain, orders); did {
 			return next, "", handed
 		}
 	}
-	elected, fittest := forecast.ByPriority(backups, in.Name)[0], forecast.Line(backups, in.Name)[0]
+	elected, fittest := forecast.ByPriority(backups, in.Name)[0], backups[0]
 	// An older release would preempt again, and a local drain cannot reach other directors.
 	if fittest.Name == elected.Name || elected.Instance(in.Name).Fitness == nil || drain.Local {
 		return elected.Name, "", orders
@@ -102,8 +102,8 @@ func (d All) successor(in node.InstanceStatus, drain node.VIPOrder,
 // suggestShared adds to the refusal of a local drain that one with quorum could choose a director that serves.
 func (d All) suggestShared(err error, in node.InstanceStatus, drain node.VIPOrder) error {
 	var no *Refusal
-	if backups, _ := d.backups(in, drain.Node); drain.Local && errors.As(err, &no) && len(backups) > 1 {
-		fittest := forecast.Line(backups, in.Name)[0]
+	if backups, _ := d.backups(claim{drain.Node, in}); drain.Local && errors.As(err, &no) && len(backups) > 1 {
+		fittest := backups[0]
 		if !forecast.Fitness(fittest, d.status(drain.Node), in.Name).FailsClients() {
 			no.Todo = "with quorum, a drain without --local chooses " + fittest.Name + ". Otherwise, " + no.Todo
 		}

@@ -19,19 +19,16 @@ func (x One) failedCheck(in node.InstanceStatus) string {
 	return own.FailedCheck(own.Group(in)...).Name
 }
 
-// healthy returns the director with the highest priority that passes its checks and holds or could take
-// the instance, or "". One that fails clients whom the target would serve is not healthy.
-func (d All) healthy(owner claim, target One, withOwner bool) (name string) {
-	best := 0
-	for _, x := range d.List {
-		i := d.instance(x.Name, owner.in.Name)
-		able := withOwner && x.Name == owner.node || d.unfit(x.Name, i, owner.in) == ""
-		if able && x.failedCheck(*i) == "" && i.Priority > best &&
-			!forecast.Fitness(x.status(), target.status(), owner.in.Name).FailsClients() {
-			name, best = x.Name, i.Priority
-		}
+// healthy returns a director other than the target that passes its checks, or "", and the same without the owner.
+// An owner that fails clients whom the target would serve is not healthy.
+func (d All) healthy(owner claim, target One) (name, spare string) {
+	s, _ := forecast.Spare(d.successors(owner))
+	x, err := d.director(owner.node)
+	serves := err == nil && !forecast.Fitness(x.status(), target.status(), owner.in.Name).FailsClients()
+	if serves && x.failedCheck(owner.in) == "" {
+		return owner.node, s.Name
 	}
-	return name
+	return s.Name, s.Name
 }
 
 // whileFailing returns VIPOrder.WhileFailing for a failover to a director. If a check fails there, the
@@ -42,8 +39,8 @@ func (d All) whileFailing(to One, owner claim) (priority int, err error) {
 		return 0, nil
 	}
 	fix := "fix the cause on " + to.Name + " (clusterctl events " + shellescape.Quote(check) + ")"
-	if other := d.healthy(owner, to, true); other != "" {
-		if spare := d.healthy(owner, to, false); spare != "" {
+	if other, spare := d.healthy(owner, to); other != "" {
+		if spare != "" {
 			fix += ", or use --to " + shellescape.Quote(spare)
 		}
 		return 0, refuse(fix, "%s cannot take %s: its check %s fails, and %s is healthy", to.Name, name, check, other)

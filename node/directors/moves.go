@@ -86,12 +86,12 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 			owner.node, in)
 	}
 	if o.Node == "" {
-		backups, why := d.backups(owner.in, owner.node)
+		backups, why := d.backups(owner)
 		if len(backups) == 0 {
 			return nil, nil, refuse("to see what to fix, run clusterctl status",
 				"no other director can take %s from %s%s", in, owner.node, why)
 		}
-		o.Node = forecast.Line(d.unsuspected(backups, in), in)[0].Name
+		o.Node = backups[0].Name
 	}
 	if err := d.fit(o.Node, owner); err != nil {
 		return nil, nil, err
@@ -298,7 +298,7 @@ func (d All) fit(name string, owner claim) error {
 		return err
 	}
 	in := d.instance(name, owner.in.Name)
-	switch why := d.unfit(name, in, owner.in); {
+	switch why := d.unfit(name, owner); {
 	case name == owner.node:
 		return refuse("", "%s already owns %s", name, owner.in.Name)
 	case in != nil && in.Base == vrrp.PriorityOwner:
@@ -318,34 +318,66 @@ func (d All) fit(name string, owner claim) error {
 	return nil
 }
 
+// successors judges the other directors. The stored overrides count, whether or not a director has reported them.
+func (d All) successors(owner claim) []forecast.Successor {
+	var all []forecast.Director
+	for _, x := range d.List {
+		s := d.status(x.Name)
+		if in := s.Instance(owner.in.Name); in != nil && d.drained(x.Name, *in) {
+			in.Order = &node.VIPOrder{Node: x.Name}
+		} else if in != nil && in.Order != nil && !slices.ContainsFunc(d.Orders, in.Order.Same) {
+			in.Order = nil
+		}
+		all = append(all, s)
+	}
+	at := slices.IndexFunc(all, func(s forecast.Director) bool { return s.Name == owner.node })
+	if at >= 0 {
+		return forecast.Successors(all[at], all, owner.in.Name)
+	}
+	// Of a router that is no member, only the address is known.
+	line := forecast.Successors(forecast.Director{}, all, owner.in.Name)
+	for k, s := range line {
+		if !s.Bar.IsFinal() && s.Instance(owner.in.Name).Master != owner.in.Source {
+			line[k].Bar = forecast.Deaf
+		}
+	}
+	return line
+}
+
 // unfit says why a director cannot replace the owner, as a phrase without a subject, or returns "".
-func (d All) unfit(name string, in *node.InstanceStatus, owner node.InstanceStatus) string {
-	switch {
-	case in == nil:
-		return "does not respond, or does not run this vrrp_instance"
-	case d.drained(name, *in):
-		return isDrained
-	case in.Standby != "":
-		return "has the wrong role according to " + in.Standby + ", and the database decides the roles"
-	case in.State != vrrp.Backup.String():
-		return "is in state " + in.State + strings.TrimSuffix(" ("+in.Detail+")", " ()")
-	case owner.Source.IsValid() && in.Master != owner.Source:
-		return fmt.Sprintf("does not receive adverts from %v, so a failover would cause split brain",
-			owner.Source)
+func (d All) unfit(name string, owner claim) string {
+	for _, s := range d.successors(owner) {
+		if s.Name == name {
+			return describeBar(s, owner.in)
+		}
 	}
 	return ""
 }
 
-// backups returns the directors that could take an instance from its owner, and why the others cannot.
-func (d All) backups(in node.InstanceStatus, owner string) (list []forecast.Director, why string) {
-	for _, x := range d.List {
-		if x.Name == owner {
-			continue
-		}
-		if bad := d.unfit(x.Name, d.instance(x.Name, in.Name), in); bad != "" {
-			why += map[bool]string{true: ": ", false: "; "}[why == ""] + x.Name + " " + bad
+func describeBar(s forecast.Successor, owner node.InstanceStatus) string {
+	switch in := s.Instance(owner.Name); s.Bar {
+	case forecast.Absent:
+		return "does not respond, or does not run this vrrp_instance"
+	case forecast.Drained:
+		return isDrained
+	case forecast.WrongRole:
+		return "has the wrong role according to " + in.Standby + ", and the database decides the roles"
+	case forecast.Unready:
+		return "is in state " + in.State + strings.TrimSuffix(" ("+in.Detail+")", " ()")
+	case forecast.Deaf:
+		return fmt.Sprintf("does not receive adverts from %v, so a failover would cause split brain", owner.Source)
+	case forecast.NoBar, forecast.Suspected, forecast.Unserving, forecast.FailsCheck:
+	}
+	return ""
+}
+
+// backups returns the directors that could take an instance from its owner, the best first, and why the others cannot.
+func (d All) backups(owner claim) (list []forecast.Director, why string) {
+	for _, s := range d.successors(owner) {
+		if s.Bar.IsFinal() {
+			why += map[bool]string{true: ": ", false: "; "}[why == ""] + s.Name + " " + describeBar(s, owner.in)
 		} else {
-			list = append(list, x.status())
+			list = append(list, s.Director)
 		}
 	}
 	return list, why

@@ -14,20 +14,12 @@ import (
 func (d All) healing(instance string) (_ node.VIPOrder, is bool) {
 	about := d.about(instance)
 	at := slices.IndexFunc(d.Orders, func(o node.VIPOrder) bool {
-		return o.Kind() == node.OverrideHealing && o.Until.IsZero() && about(o)
+		return forecast.IsLastingHealing(o) && about(o)
 	})
 	if at < 0 {
 		return node.VIPOrder{}, false
 	}
 	return d.Orders[at], true
-}
-
-// unsuspected leaves out the director that has failed clients, unless it is the only backup.
-func (d All) unsuspected(backups []forecast.Director, instance string) []forecast.Director {
-	if o, is := d.healing(instance); is && len(backups) > 1 {
-		return slices.DeleteFunc(backups, func(b forecast.Director) bool { return b.Name == o.Replaces })
-	}
-	return backups
 }
 
 // checkSuspect refuses an operator's move to that director.

@@ -18,13 +18,16 @@ import (
 // Half the time some directors stay broken after the faults, for ever: the others must do without
 // them. The text is an ordinary scenario: what a search finds can be kept as a file.
 //
-// Some seeds go to the generators of leases, of the ownership rules, of stalls and of links instead.
+// Some seeds go to the generators of leases, of the ownership rules, of stalls, of links and of healing instead.
 func Random(seed uint64) string {
 	if wire.NewStream(seed, "stalls").Below(16) == 5 {
 		return stalls(seed)
 	}
 	if wire.NewStream(seed, "links").Below(32) == 7 {
 		return links(seed)
+	}
+	if wire.NewStream(seed, "healing").Below(32) == 11 {
+		return healing(seed)
 	}
 	if wire.NewStream(seed, "ownership").Below(8) == 0 {
 		return Ownership(seed)

@@ -10,6 +10,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/base/pulse"
+	"quorate/internal/rules/forecast"
 	"quorate/internal/rules/heal"
 	"quorate/node"
 	"quorate/node/directors"
@@ -26,7 +27,7 @@ const storedWithin = 7 * time.Second
 func lacksAutomatic(stored []node.VIPOrder, all directors.All) bool {
 	return slices.ContainsFunc(all.List, func(d directors.One) bool {
 		return slices.ContainsFunc(d.Instances, func(in node.InstanceStatus) bool {
-			return in.Order != nil && in.Order.Kind() == node.OverrideHealing && in.Order.Until.IsZero() && !displaces(stored, *in.Order)
+			return in.Order != nil && forecast.IsLastingHealing(*in.Order) && !displaces(stored, *in.Order)
 		})
 	})
 }

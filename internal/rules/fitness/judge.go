@@ -113,6 +113,8 @@ func (a Answer) String() string {
 			return "has no IPVS in its kernel"
 		} else if OfLink(a.Subject) {
 			return "has a fault on the path to its gateway"
+		} else if a.Subject == Clients {
+			return "fails clients that used to be served"
 		}
 		return "would drop client traffic (doctor's check " + cmp.Or(a.Subject, "of the host") + " fails)"
 	case NoService:

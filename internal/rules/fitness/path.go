@@ -14,6 +14,9 @@ const (
 	MTU     = "mtu"
 )
 
+// Clients in Facts.Host says that clients that used to be served fail, and that no cause is known.
+const Clients = "clients"
+
 // OfLink reports whether a name in Facts.Host is one of those faults.
 func OfLink(name string) bool {
 	return name == NoRoute || name == Gateway || name == Loss || name == MTU
@@ -27,7 +30,8 @@ func MayLosePackets(f *Facts) bool {
 	return f != nil && (f.Suspect == Loss || slices.Contains(f.Host.List, Loss))
 }
 
-// Probe is what a director knows from its test connections to a service on a VIP.
+// Probe is what a director knows of a service on a VIP: from its test connections or, as the owner, from
+// real clients.
 type Probe struct {
 	Service netip.AddrPort `json:"service"`
 	// Result is empty while this director does not probe the service, for example as the owner.
@@ -36,11 +40,23 @@ type Probe struct {
 	Worked bool `json:"worked,omitempty"`
 	// Failures counts the attempts in a row that have failed.
 	Failures int `json:"failures,omitempty"`
+	// Clients is set by the owner while it sees any.
+	Clients ClientState `json:"clients,omitempty"`
 	// Misdelivered says that the network has delivered the last probe to this director, and not to the owner.
 	Misdelivered bool          `json:"misdelivered,omitempty"`
 	Time         time.Time     `json:"time,omitzero"` // of the last probe; stamped by the driver from At
 	At           time.Duration `json:"-"`
 }
+
+// ClientState says how the real clients of a service fare.
+type ClientState string
+
+// Values of ClientState.
+const (
+	ClientsServed  ClientState = "served"
+	ClientsInDoubt ClientState = "doubtful" // some attempts fail, or all have begun to
+	ClientsFailing ClientState = "failing"
+)
 
 // ProbeResult is the state of a Probe.
 type ProbeResult string
@@ -61,14 +77,12 @@ type Test struct {
 	Finding string `json:"finding"`
 	// Peer, if set, must answer every ping. Otherwise the probes may have failed because of this host's own link.
 	Peer netip.Addr `json:"peer,omitzero"`
-	// Clients asks the service's owner only whether a real client connects.
-	Clients bool `json:"clients,omitempty"`
 }
 
 // Untested answers a Test that could not be completed, for example after a stall. It says nothing about the host.
 const Untested Verdict = "untested"
 
-// ClientsConnect is the case of the remark that a real client connects.
+// ClientsConnect is the case of the owner's remark that clients are served although probes fail.
 const ClientsConnect = "clients-connect"
 
 // Service returns the service that the finding names, or the zero value.

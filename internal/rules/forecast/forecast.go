@@ -201,22 +201,3 @@ func ByPriority(backups []Director, instance string) []Director {
 		return cmp.Compare(b.Instance(instance).Priority, a.Instance(instance).Priority)
 	})
 }
-
-// Line orders backups for a planned move: by priority, but none before another that is fitter.
-func Line(backups []Director, instance string) (line []Director) {
-	for rest := ByPriority(backups, instance); len(rest) > 0; {
-		at := max(0, slices.IndexFunc(rest, func(d Director) bool {
-			return !slices.ContainsFunc(rest, func(o Director) bool { return o.isFitter(d, instance) })
-		}))
-		line = append(line, rest[at])
-		rest = slices.Delete(rest, at, at+1)
-	}
-	return line
-}
-
-// isFitter reports whether a planned move prefers d. No override raises a director that is drained or fails a check.
-func (d Director) isFitter(than Director, instance string) bool {
-	order, facts := d.Instance(instance).Order, d.facts(instance)
-	raisable := (order == nil || !order.Drains()) && facts.Check == ""
-	return raisable && fitness.Fitter(facts, than.facts(instance))
-}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/serving"
 	"quorate/node"
 	"quorate/vrrp"
 )
@@ -28,13 +29,49 @@ type evidence struct {
 	seenAt  time.Duration // when the fault was last seen for certain, or 0
 }
 
-// hostEvidence returns a finding of the owner about itself. One about its link comes first, because it can cause others.
-func hostEvidence(u *unit, owner Heard) (e evidence) {
-	host := owner.status().Instance(u.name()).Fitness.Host.List
+// gatherEvidence returns the best reason to doubt an owner. A finding that no client has proved explains failed
+// probes, which then prove it.
+func (m *Machine) gatherEvidence(u *unit, owner Heard) evidence {
+	own, probes := ownerEvidence(u, owner), m.probeEvidence(u, owner)
+	switch {
+	case own.finding == "" && probes.finding == "": // it has not been seen for certain, so it only starts the test
+		return evidence{finding: owner.status().Instance(u.name()).Fitness.Suspect}
+	case own.finding == "":
+		return probes
+	case own.seenAt == 0 && !(fitness.Test{Finding: own.finding}).Service().IsValid():
+		own.seenAt = probes.seenAt
+	}
+	return own
+}
+
+// ownerEvidence returns a finding of the owner about itself. A proven one comes first, and then one about its link,
+// because that can cause others.
+func ownerEvidence(u *unit, owner Heard) (e evidence) {
+	in, best := owner.status().Instance(u.name()), -1
 	for _, c := range owner.Conditions {
-		name := string(c.Case)
-		if c.Kind == node.EventPathFinding && slices.Contains(host, name) && (e.finding == "" || fitness.OfLink(name)) {
-			e = evidence{finding: name, text: owner.Name + ": " + c.Text, seenAt: owner.instant(c.Last)}
+		if c.Kind != node.EventPathFinding || c.Remark || !slices.Contains(in.Fitness.Host.List, string(c.Case)) {
+			continue
+		}
+		next, rank := evidence{finding: string(c.Case), text: owner.Name + ": " + c.Text}, 0
+		if serving.IsLinkFault(c) {
+			rank++
+		}
+		if serving.IsProven(c) {
+			next.seenAt, rank = owner.instant(c.Last), rank+2
+		}
+		if c.Case == fitness.Clients {
+			service, _ := netip.ParseAddrPort(c.Subject)
+			if u.instanceOf(service.Addr()) == nil {
+				continue
+			}
+			next.finding = c.Subject
+			next.text = "clients of " + c.Subject + " failed while " + owner.Name + " was the owner"
+			if next.seenAt < owner.instant(in.Since)+u.settle() {
+				next.seenAt = 0
+			}
+		}
+		if rank > best {
+			e, best = next, rank
 		}
 	}
 	return e
@@ -49,11 +86,17 @@ func (m *Machine) probeEvidence(u *unit, owner Heard) evidence {
 	}
 	e := evidence{finding: p.Service.String(), peer: u.instanceOf(p.Service.Addr()).Master,
 		text: "test connections to " + p.Service.String() + " failed while " + owner.Name + " was the owner"}
-	disputed := owner.servesClients(p.Service) || slices.ContainsFunc(m.witnesses(u), func(h Heard) bool {
-		return slices.ContainsFunc(h.Probes, func(o fitness.Probe) bool {
-			return o.Service == p.Service && (o.Result == fitness.Passed || o.Result == fitness.Pending || o.Misdelivered)
-		})
-	})
+	var results []fitness.ProbeResult
+	misdelivered := false
+	for _, h := range m.witnesses(u) {
+		for _, o := range h.Probes {
+			if o.Service == p.Service {
+				results, misdelivered = append(results, o.Result), misdelivered || o.Misdelivered
+			}
+		}
+	}
+	clients := owner.clients(p.Service)
+	disputed := misdelivered || serving.Verdict(clients, results...) != fitness.Down
 	at, took := m.own.instant(p.Time), owner.instant(owner.status().Instance(u.name()).Since)
 	if p.Failures >= certainAfter && !disputed && at >= took+u.settle() {
 		e.seenAt = at

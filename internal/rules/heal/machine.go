@@ -2,11 +2,13 @@ package heal
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
 	"quorate/internal/rules/fitness"
 	"quorate/internal/rules/forecast"
+	"quorate/internal/rules/serving"
 	"quorate/node"
 	"quorate/node/directors"
 	"quorate/vrrp"
@@ -51,7 +53,6 @@ type unit struct {
 	contrast    selfTest              // for the owner's fault
 	confirmedAt time.Duration         // when the evidence and that test last became enough, or 0
 	lossUntil   time.Duration         // see awaitLossyOwner
-	clients     selfTest              // on the owner
 	pause       pause
 	moved       aftermath
 	delivery    backoff
@@ -165,7 +166,7 @@ func (m *Machine) updateUnits() (list []*unit) {
 
 func (m *Machine) lookAt(u *unit) {
 	impaired := u.instances[0].Fitness.Host.Len() > 0
-	if impaired {
+	if impaired || u.instances[0].Fitness.Ports.Len() > 0 {
 		u.unfitAt = m.now
 	}
 	confirmed := u.instances[0].Fitness.Sync == fitness.Confirmed
@@ -180,9 +181,7 @@ func (m *Machine) lookAt(u *unit) {
 	case u.isIn(vrrp.Master) && u.heals():
 		m.raises = m.raises || (impaired || u.instances[0].Fitness.Suspect != "") && free
 		m.repairDelivery(u)
-		m.watchClients(u)
 	case u.isIn(vrrp.Backup):
-		u.clients.reset()
 		replaced := automatic && order.Replaces == m.own.Name && !isReturn(order)
 		if replaced && m.followMove(u, order) {
 			return
@@ -242,6 +241,10 @@ func (m *Machine) owner(u *unit) (_ Heard, known bool) {
 
 func (h Heard) status() forecast.Director {
 	return forecast.Director{Name: h.Name, Instances: h.Instances, Trackers: h.Trackers, Local: h.Local}
+}
+
+func (h Heard) clients(service netip.AddrPort) fitness.ClientState {
+	return serving.Owner{Probes: h.Probes, Conditions: h.Conditions}.Clients(service)
 }
 
 // instant converts a time in the report to this machine's clock. The result is never later than the truth.

@@ -59,9 +59,6 @@ func (m *Machine) sharePause(u *unit) {
 func (m *Machine) Conditions() (list []node.Condition) {
 	for _, name := range slices.Sorted(maps.Keys(m.units)) {
 		u := m.units[name]
-		if c, is := m.clientsConnect(u); is {
-			list = append(list, c)
-		}
 		if !u.pause.lasts(m.now) || !u.heals() {
 			continue
 		}

@@ -69,9 +69,7 @@ func (s *selfTest) record(now, startedAt time.Duration, v fitness.Verdict) {
 	if v != fitness.Fit {
 		s.passes, s.failed = 0, s.failed || v == fitness.Unfit
 		s.pause = min(max(2*s.pause, testAgain), testAtLeast)
-		if s.dueAt = now + s.pause; s.test.Clients { // that test only listens
-			s.dueAt = now + min(s.pause, proofEvery)
-		}
+		s.dueAt = now + s.pause
 		return
 	}
 	if now-s.passedAt >= proofLife {

@@ -29,13 +29,7 @@ func (m *Machine) takeOver(u *unit, replaced bool) (testing bool) {
 	if !known {
 		return m.awaitLossyOwner(u)
 	}
-	e := hostEvidence(u, owner)
-	if e.finding == "" {
-		e = m.probeEvidence(u, owner)
-	}
-	if e.finding == "" { // it has not been seen for certain, so it only starts the test
-		e.finding = owner.status().Instance(u.name()).Fitness.Suspect
-	}
+	e := m.gatherEvidence(u, owner)
 	// A repaired director may have its VIP back during the pause, which then begins again.
 	returns := replaced && u.moved.isRepaired(m.now)
 	waits := u.pause.lasts(m.now) && !returns || replaced && u.moved.isUnrepaired(m.now)
@@ -110,7 +104,8 @@ func (m *Machine) turn(u *unit, owner Heard) int {
 		}
 	}
 	slices.SortFunc(backups, func(a, b forecast.Director) int { return strings.Compare(a.Name, b.Name) }) // the same on all
-	return max(0, slices.IndexFunc(forecast.Line(backups, u.name()), func(d forecast.Director) bool { return d.Name == m.own.Name }))
+	line := forecast.Successors(owner.status(), backups, u.name())
+	return max(0, slices.IndexFunc(line, func(s forecast.Successor) bool { return s.Name == m.own.Name }))
 }
 
 func (m *Machine) failover(owner Heard, finding, why string) node.VIPOrder {

@@ -1,56 +1,49 @@
 package pathcheck
 
 import (
+	"cmp"
 	"fmt"
+	"net/netip"
 
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/internal/rules/fitness"
-	"quorate/node"
-	"quorate/vrrp"
 )
 
-// acceptChange is how to make all directors forget what has worked.
-const acceptChange = "reset the checks: set path_checks off in the cluster block with " +
-	"clusterctl edit, then run clusterctl rollback"
-
-// Fault returns the condition, if there is one.
-func (g *Gateway) Fault() (c node.Condition, is bool) {
+// describe returns a fault of the route in words, and its remedy. They name no client. theirs is the gateway of
+// another director, if one is known.
+func (g *Gateway) describe(fault string, theirs netip.Addr) (text, todo string) {
 	via, dev := g.known.Gateway, g.known.Dev
-	c = node.Condition{Kind: node.EventPathFinding, Case: vrrp.Case(g.fault()), SinceAt: g.since, LastAt: g.last}
-	const affected = ", so clients beyond it probably "
-	addRoute := fmt.Sprintf("ip route add default via %v dev %s onlink; ", via, shellescape.Quote(dev))
-	if other := g.peer.Gateway; other.IsValid() && other != via { // this host's gateway may have been retired
-		addRoute += fmt.Sprintf("another director uses the gateway %v instead, so check which is right; ", other)
+	addRoute := fmt.Sprintf("ip route add default via %v dev %s onlink; ", cmp.Or(via, theirs), shellescape.Quote(dev))
+	if via.IsValid() && theirs.IsValid() && theirs != via { // this host's gateway may have been retired
+		addRoute += fmt.Sprintf("another director uses the gateway %v instead, so check which is right; ", theirs)
 	}
-	switch fault := g.fault(); {
-	case fault == fitness.NoRoute && g.adopted:
-		c.Text = fmt.Sprintf("there is no default route, although another director has one via %v, so clients "+
-			"beyond that gateway get no replies from this host", via)
-		c.Todo = addRoute + "if this host must not have that route, set path_checks off in the cluster block"
-	case fault == fitness.NoRoute:
-		c.Text = fmt.Sprintf("the default route via %v on %s is gone, so clients beyond that gateway get no replies "+
-			"from this host", via, dev)
-		c.Todo = addRoute + "if it was removed from all directors on purpose, " + acceptChange
-	case fault == fitness.Gateway && !g.answers:
-		c.Text = fmt.Sprintf("the gateway %v on %s cannot be resolved"+affected+"get no replies from this host", via, dev)
-		c.Todo = "compare the default route with that of the other directors: ip route get 198.51.100.1"
-		if via.Is6() {
-			c.Todo = "compare the default route with that of the other directors: ip route get 2001:db8::1"
+	const otherRoute = "if clients use another route or table, restore that instead"
+	switch {
+	case fault == fitness.NoRoute && !via.IsValid():
+		todo = "compare with the other directors: ip rule; ip route show table all"
+		if theirs.IsValid() {
+			todo = addRoute + otherRoute
 		}
+		return "there is no route to the clients behind the router on " + dev, todo
+	case fault == fitness.NoRoute && g.detour != Route{}:
+		return fmt.Sprintf("the default route via %v on %s is gone, and replies now leave through %s", via, dev,
+			g.detour.Dev), addRoute + otherRoute
+	case fault == fitness.NoRoute:
+		return fmt.Sprintf("the default route via %v on %s is gone", via, dev), addRoute + otherRoute
+	case fault == fitness.Gateway && g.manner == untried:
+		return fmt.Sprintf("the gateway %v on %s cannot be resolved", via, dev),
+			"compare with the other directors: ip route show table all"
 	case fault == fitness.Gateway:
-		c.Text = fmt.Sprintf("the gateway %v on %s has stopped answering pings"+affected+"get no replies from this host", via, dev)
-		c.Todo = fmt.Sprintf("check the switch port, the VLAN and the firewalls: ping -I %s %v; if pings are blocked "+
-			"on all directors on purpose, "+acceptChange, shellescape.Quote(dev), via)
+		return fmt.Sprintf("the gateway %v on %s has stopped answering", via, dev),
+			fmt.Sprintf("check the switch port, the VLAN and the neighbour entry: ip neighbour show %v", via)
+	case fault == mutedGateway:
+		return fmt.Sprintf("the gateway %v on %s has stopped answering pings, but still answers ARP or neighbour "+
+			"discovery", via, dev), fmt.Sprintf("check the gateway's filters: ping -I %s %v", shellescape.Quote(dev), via)
 	case fault == fitness.Loss:
-		c.Text = fmt.Sprintf("many packets between %s and the gateway %v are lost"+affected+"see delays and failures", dev, via)
-		c.Todo = "check the cable, the network card and the switch port: ip -s link show " + shellescape.Quote(dev)
-	case fault == fitness.MTU:
-		c.Text = fmt.Sprintf("packets of %d bytes no longer pass between %s and the gateway %v"+affected+"hang",
-			g.large.passed, dev, via)
-		c.Todo = "check the MTU of this host's switch port and VLAN"
-	default:
-		return node.Condition{}, false
+		return fmt.Sprintf("many packets between %s and the gateway %v are lost", dev, via),
+			"check the cable, the network card and the switch port: ip -s link show " + shellescape.Quote(dev)
 	}
-	return c, true
+	return fmt.Sprintf("packets of %d bytes no longer pass between %s and the gateway %v", g.large.passed, dev, via),
+		"check the MTU of this host's switch port and VLAN"
 }

@@ -18,205 +18,330 @@ const (
 	flapsMany, flapsSpan = 3, 40 * time.Second
 	// scriptsSettle is how long after a change of the host's VIPs a notify script may still change its routes.
 	scriptsSettle = time.Minute
+	// mutedFor is for how long it is worth a note that a gateway has stopped answering pings.
+	mutedFor = 10 * time.Minute
 )
 
-// Route is a default route.
+// Route is the way from a VIP to its clients.
 type Route struct {
 	Dev     string
 	Gateway netip.Addr
 }
 
-// Observation is one look at the default route of an address family.
+// Observation is one look at a route and its gateway.
 type Observation struct {
-	Began time.Duration
 	// Route is zero if the host has none.
 	Route Route
-	// Unrelated says that the route does not leave through a VIP's interface, or that its gateway is a VIP.
-	Unrelated bool
 	// Dark says that the interface of the known route is down, which VRRP handles.
 	Dark bool
-	// Pings were sent to the gateway.
+	// Pings were sent to the gateway. LostFirst says that the first has no reply.
 	Pings, Replies int
-	// Unresolved says that the gateway's MAC address is unknown after pings without a reply.
-	Unresolved bool
-	// Served says that a client beyond the gateway has connected to a VIP meanwhile. See Plan.Listen.
-	Served bool
+	LostFirst      bool
+	// Neighbour is the result of Plan.Resolve, and MAC the gateway's address in the neighbour table.
+	Neighbour Neighbour
+	MAC       [6]byte
 	// Size is that of one more ping, as large as the link's MTU, or 0.
 	Size        int
 	LargePassed bool
 }
 
-// Baseline is what works between a director and its gateway at present.
-type Baseline struct {
-	Gateway    netip.Addr `json:"gateway"`
-	Static     bool       `json:"static,omitempty"` // the route does not depend on the director's VIPs
-	Answers    bool       `json:"answers,omitempty"`
-	AnswersAll bool       `json:"answers_all,omitempty"` // it does not limit its replies
-	Size       int        `json:"size,omitempty"`        // of a large ping that passes
-	// ForOwners is set by the receiver instead of Static if takeovers may change routes. A backup may then lack the
-	// route, but an owner whose scripts have had their time may not.
-	ForOwners bool `json:"-"`
+// Neighbour is the result of asking for a gateway by ARP or neighbour discovery.
+type Neighbour uint8
+
+// Values of Neighbour.
+const (
+	NotAsked Neighbour = iota
+	Absent
+	Present
+	Static // the host has a permanent entry, so it does not ask
+)
+
+// sighting is an Observation with what the machine knows about it.
+type sighting struct {
+	Observation
+	began time.Duration
+	// usable says that the route leaves through a VIP's interface, by a gateway.
+	usable bool
+	// newClient says that this is the first lookup towards a served client, whose route may differ from the last.
+	newClient bool
+	// needs is the VIP's interface if clients are known to depend on this route, and otherwise "".
+	needs string
 }
 
-// Gateway follows the default route of one address family. It reports only what has worked on this host before, or
-// works on another director. The zero value is ready for use.
-type Gateway struct {
-	known Route
-	// always says that the route was there while the host had no VIP. Any other may have come with a VIP, from
-	// virtual_routes or a notify script, and may go with it.
-	always  bool
-	settled bool // it was there after scriptsSettle, so its loss is a fault
-	answers bool // the gateway has answered before
-	blocked bool // it answers no pings, but clients get through
-	adopted bool // known is the peer's route, which this host has never had
-	surroundings
+// origin says whether a route may come and go with the VIPs, by virtual_routes or a notify script.
+type origin uint8
 
-	bad   int // observations in a row
-	lost  bool
-	since time.Duration   // of the first sign of a fault
-	last  time.Duration   // the start of the last observation that showed it
-	flaps []time.Duration // the outages of the last flapsSpan
-	loss  loss
-	large large
+const (
+	provisional origin = iota // seen only within scriptsSettle of a move; its end is no fault
+	withVIP                   // seen on a settled owner; its end is a fault until the next move
+	permanent                 // seen on a settled backup, or no script changes routes
+)
+
+// manner is how a gateway answers when all is well.
+type manner uint8
+
+const (
+	untried manner = iota // it has not answered yet
+	arpOnly               // it answers no pings
+	muted                 // it has lately stopped answering pings, but still answers ARP
+	pinged
+)
+
+// Gateway follows the route of one address family. Its states are:
+//
+//	unwatched   known is zero
+//	sound       bad is 0
+//	suspect     bad is below confirmations; observations come every second
+//	failed      outage is the fault
+//
+// Only a change is a fault. The exception is a route that is missing or dead although clients need it.
+// The zero value is ready for use.
+type Gateway struct {
+	surroundings
+	known    Route // without a gateway if the host has never had the route
+	mac      [6]byte
+	lacksMAC bool // the route was recalled, and its gateway has not answered since
+	origin   origin
+	manner   manner
+
+	outage     string        // fitness.NoRoute or fitness.Gateway, while bad is not 0
+	bad        int           // observations in a row
+	unanswered int           // observations in a row in which the gateway has answered only ARP
+	detour     Route         // the route that has replaced the known one, during fitness.NoRoute
+	since      time.Duration // of the first sign of a fault
+	last       time.Duration // the start of the last observation that showed it
+	flaps      []time.Duration
+	loss       loss
+	large      large
 }
 
 // surroundings is what a Gateway knows apart from its route.
 type surroundings struct {
-	holds    bool
+	holds    bool // the host has VIPs
+	scripted bool // see site
+	troubled bool // many attempts of the host's clients fail
 	settleAt time.Duration
 	worked   bool // some gateway has answered this host
-	peer     Baseline
-	// first has the observations of this process until one is flawless. See Doubt.
-	first    *Observation
-	flawless bool
-	peerDev  string // the interface on which the peer's gateway is
-}
-
-// Known returns the route that is expected, or the zero Route.
-func (g *Gateway) Known() Route { return g.known }
-
-// Baseline returns what this host can tell the others, or the zero value while anything is in doubt.
-func (g *Gateway) Baseline() Baseline {
-	if g.known == (Route{}) || g.bad > 0 || g.fault() != "" || g.large.misses > 0 {
-		return Baseline{}
-	}
-	return g.expected()
-}
-
-func (g *Gateway) expected() Baseline {
-	return Baseline{Gateway: g.known.Gateway, Static: g.always, Answers: g.answers,
-		AnswersAll: g.loss.calibrated, Size: g.large.passed}
-}
-
-// Expect takes another director's Baseline, whose gateway is on an interface of this host. The zero value cancels it.
-func (g *Gateway) Expect(dev string, b Baseline) {
-	if g.peerDev, g.peer = dev, b; g.adopted && g.known != (Route{dev, b.Gateway}) {
-		g.forget()
-	}
 }
 
 func (g *Gateway) forget() { *g = Gateway{surroundings: g.surroundings} }
 
+func (g *Gateway) isWatched() bool { return g.known != Route{} }
+
 // Hold notes that the host's VIPs have changed. first says that they are those which the process has found.
 func (g *Gateway) Hold(now time.Duration, holds, first bool) {
-	// A route that was lost before the VIPs moved, and that another director has had as a backup, is no script's.
-	stillMissing := g.fault() == fitness.NoRoute && g.peer.ForOwners
 	recalledByOwner := first && holds
-	if !g.always && !stillMissing && !recalledByOwner {
+	if g.origin != permanent && !recalledByOwner {
 		g.forget()
 	}
-	if g.holds = holds; !first {
+	g.holds = holds
+	if !first {
 		g.settleAt = now + scriptsSettle
 	}
 }
 
 // Plan is the next observation.
 type Plan struct {
-	Pings  int
-	Large  bool          // one more ping of full size
-	Listen bool          // for clients, because the gateway is silent
-	Pause  time.Duration // after the start of the last observation
+	Pings   int
+	Large   bool          // a ping of full size precedes them, so that a rate limit cannot take it alone
+	Resolve bool          // ask for the gateway by ARP or neighbour discovery too
+	Pause   time.Duration // after the start of the last observation
 }
 
-// Next returns the next observation. It has several pings only while the gateway answers at times.
+// Next returns the next observation.
 func (g *Gateway) Next() Plan {
-	p := Plan{Pings: 1, Large: g.large.due(), Listen: g.holds && g.bad > 1 && !g.lost, Pause: Round}
-	suspects := g.bad > 0 || g.large.suspects() || g.loss.measures()
-	calibrates := g.answers && g.loss.calibrates()
-	if (suspects || calibrates) && g.bad < confirmations+followUps {
-		p.Pings, p.Pause = sample, Round/2
+	silent := g.bad > 0 || g.unanswered > 0
+	large := g.manner == pinged && g.large.due() && !g.loss.measures()
+	resolve := silent || g.manner != pinged || g.lacksMAC
+	p := Plan{Pings: 1, Large: large, Resolve: resolve, Pause: Round}
+	calibrates := g.manner == pinged && g.loss.calibrates()
+	hurries := g.isUneasy() || calibrates || g.troubled
+	if !hurries || g.bad >= confirmations+followUps {
+		return p
+	}
+	p.Pause = Round / 2
+	if g.manner == pinged && (silent || calibrates || g.loss.bursts()) {
+		p.Pings = sample
 	}
 	return p
 }
 
-// Record takes an observation.
-func (g *Gateway) Record(now time.Duration, o Observation) {
-	g.noteFirst(o)
-	if g.learnRoute(now, o); g.known == (Route{}) {
+// isUneasy reports whether the last observations were not flawless.
+func (g *Gateway) isUneasy() bool {
+	return g.bad > 0 || g.unanswered > 0 || g.large.suspects() || g.loss.measures()
+}
+
+func (g *Gateway) record(now time.Duration, s sighting) {
+	if s.Dark {
+		g.bad, g.unanswered = 0, 0
+		g.endMeasurements()
+		return
+	}
+	g.learnRoute(now, s)
+	if !g.isWatched() {
 		return
 	}
 	g.flaps = slices.DeleteFunc(g.flaps, func(at time.Duration) bool { return now-at > flapsSpan })
-	if g.bad == 0 && g.large.misses == 0 && !g.loss.measures() && len(g.flaps) == 0 {
-		g.since = now
+	if g.manner == muted && now-g.since > mutedFor {
+		g.manner = arpOnly
 	}
-	g.lost = o.Route == Route{}
-	g.learnGateway(o)
-	absent := o.Unresolved && (g.worked || g.peer.Answers)
-	silent := o.Replies == 0 && (g.answers || absent)
-	if g.bad++; o.Dark || !g.lost && !silent {
-		g.bad = 0
+	calm := !g.isUneasy() && g.large.misses == 0 && len(g.flaps) == 0
+	if calm && g.manner != muted {
+		g.since = s.began
 	}
-	if g.bad == 2 && !g.lost && !g.loss.high { // heavy loss takes whole samples by chance
+	afterPause := g.bad > 1 || g.unanswered > 0
+	g.countOutage(now, s)
+	g.learnManner(s)
+	g.measure(s, afterPause)
+	if g.shows(s) {
+		g.last = s.began
+	}
+}
+
+func (g *Gateway) learnRoute(now time.Duration, s sighting) {
+	missing, neverHad := s.Route == Route{}, g.isWatched() && !g.known.Gateway.IsValid()
+	switch {
+	case s.usable:
+		g.adopt(now, s.Route)
+	case missing && s.needs != "" && !g.isWatched():
+		g.known, g.origin = Route{Dev: s.needs}, g.originAt(now)
+	case neverHad && (s.needs == "" || !missing), g.origin == provisional, s.newClient && !missing:
+		g.forget()
+	}
+}
+
+func (g *Gateway) adopt(now time.Duration, r Route) {
+	if r != g.known {
+		// A new gateway depends on the VIPs no more than the old one, unless a script has set it.
+		inherits := g.origin == permanent && now >= g.settleAt
+		g.forget()
+		g.known = r
+		if inherits {
+			g.origin = permanent
+		}
+	}
+	g.origin = max(g.origin, g.originAt(now))
+}
+
+func (g *Gateway) originAt(now time.Duration) origin {
+	switch {
+	case !g.scripted:
+		return permanent
+	case now < g.settleAt:
+		return provisional
+	case g.holds:
+		return withVIP
+	}
+	return permanent
+}
+
+// resolves reports whether the gateway is there by ARP. A static entry counts unless it has changed.
+func (g *Gateway) resolves(s sighting) bool {
+	isNew := g.manner == untried && g.bad == 0
+	return s.Neighbour == Present || s.Neighbour == Static && (g.mac == s.MAC || isNew)
+}
+
+func (g *Gateway) countOutage(now time.Duration, s sighting) {
+	shouldAnswer := g.worked || s.needs != ""
+	switch {
+	case !s.usable:
+		g.outage, g.detour = fitness.NoRoute, s.Route
+	case s.Replies == 0 && !g.resolves(s) && shouldAnswer:
+		g.outage = fitness.Gateway
+	default:
+		g.outage, g.bad = "", 0
+		return
+	}
+	g.bad++
+	// Heavy loss takes whole samples by chance.
+	lostSample := g.bad == 2 && g.outage == fitness.Gateway && g.manner == pinged
+	if lostSample && !g.loss.high {
 		g.flaps = append(g.flaps, now)
 	}
-	if g.lost || o.Dark || g.bad >= confirmations || !g.answers { // neither an outage nor its end is a loss
-		g.loss.lost, g.loss.likely, g.loss.high, g.large.misses = nil, false, false, 0
-	} else {
-		g.loss.record(o)
-		g.large.record(o)
-	}
-	if g.shows(o) {
-		g.last = o.Began
-	}
 }
 
-func (g *Gateway) noteFirst(o Observation) {
-	if g.first != nil && o.Size == 0 { // the last large ping still counts
-		o.Size, o.LargePassed = g.first.Size, g.first.LargePassed
-	}
-	answered := o.Replies > 0 && (o.Size == 0 || o.LargePassed)
-	g.flawless = g.flawless || o.Unrelated || o.Served || answered
-	if g.first = &o; g.flawless || o.Dark {
-		g.first = nil
-	}
-}
-
-// Doubt names a fault that this process has not had the time to confirm, with the route that it concerns. It keeps a
-// director from preempting when it has just started, or when its link has returned without the route.
-func (g *Gateway) Doubt() (fault string, r Route) {
-	if g.lost && g.bad > 0 && !g.holds {
-		return fitness.NoRoute, g.known
-	}
-	o := g.first
-	if o == nil {
-		return "", Route{}
-	}
-	unanswered, shared := o.Pings > 0 && o.Replies == 0, o.Route.Gateway == g.peer.Gateway
+func (g *Gateway) learnManner(s sighting) {
 	switch {
-	case o.Route == Route{} && g.peer.Static:
-		return fitness.NoRoute, Route{g.peerDev, g.peer.Gateway}
-	case unanswered && g.peer.Answers && (o.Unresolved || shared):
-		return fitness.Gateway, o.Route
-	case o.Replies > 0 && o.Size == g.peer.Size && shared:
-		return fitness.MTU, o.Route
+	case g.bad > 0:
+		return
+	case s.Replies > 0:
+		g.manner, g.unanswered = pinged, 0
+	case !g.resolves(s):
+		return
+	case g.manner == untried:
+		g.manner = arpOnly
+	case g.manner == pinged:
+		g.unanswered++
 	}
-	return "", Route{}
+	if g.unanswered == confirmations {
+		g.manner, g.unanswered, g.flaps = muted, 0, nil
+		g.endMeasurements()
+	}
+	if s.MAC != [6]byte{} {
+		g.mac = s.MAC
+	}
+	g.worked, g.lacksMAC = true, false
 }
 
-// Suspect returns the name of a fault that is likely but not yet confirmed, or "".
-func (g *Gateway) Suspect() string {
+func (g *Gateway) endMeasurements() {
+	g.loss.end()
+	g.large.misses = 0
+}
+
+func (g *Gateway) measure(s sighting, afterPause bool) {
+	g.loss.persists = g.troubled
 	switch {
-	case g.lost || g.fault() != "":
+	case g.outage == fitness.NoRoute || g.bad >= 2*confirmations, g.bad >= confirmations && g.manner == pinged:
+		g.endMeasurements() // neither an outage nor its end is a loss
+	case g.manner == untried, g.bad >= confirmations: // heavy loss takes that many single requests by chance
+	case g.manner != pinged:
+		g.loss.recordOne(!g.resolves(s))
+	case g.unanswered == 0:
+		g.loss.record(s.Observation, afterPause)
+		g.large.record(s.Observation)
+	}
+}
+
+// shows reports whether the last observation confirms the fault, which can outlast its cause.
+func (g *Gateway) shows(s sighting) bool {
+	switch g.fault() {
+	case fitness.Loss:
+		return g.loss.goesOn()
+	case fitness.MTU:
+		return s.Size > 0 && s.Replies == s.Pings
+	}
+	return g.bad > 0 || g.manner == muted || g.loss.likely && g.loss.goesOn()
+}
+
+// fault returns the name of the fault, or "".
+func (g *Gateway) fault() string {
+	failed := g.bad >= confirmations
+	switch {
+	case failed && g.outage == fitness.NoRoute:
+		return fitness.NoRoute
+	case g.loss.high || len(g.flaps) >= flapsMany && g.bad < confirmations+followUps:
+		return fitness.Loss
+	case failed:
+		return fitness.Gateway
+	case g.large.misses == largeMisses:
+		return fitness.MTU
+	}
+	return ""
+}
+
+// doubt names an unconfirmed fault that already keeps a backup from preempting, which takes less time than
+// the confirmation.
+func (g *Gateway) doubt() string {
+	if !g.holds && (g.outage == fitness.NoRoute || g.manner == untried) && g.bad > 0 {
+		return g.outage
+	}
+	return ""
+}
+
+// suspect returns the name of a fault that is likely but not yet confirmed, or "".
+func (g *Gateway) suspect() string {
+	switch {
+	case g.outage == fitness.NoRoute || g.fault() != "":
 	case g.bad > 1: // a whole sample of pings is lost, and the ping before it
 		return fitness.Gateway
 	case g.loss.likely:
@@ -225,90 +350,27 @@ func (g *Gateway) Suspect() string {
 	return ""
 }
 
-func (g *Gateway) learnRoute(now time.Duration, o Observation) {
-	lost := o.Route == Route{}
-	mayBeScript := lost && !g.settled && !g.always
-	switch {
-	case o.Unrelated || mayBeScript:
-		g.forget()
-	case !lost && o.Route != g.known: // a new gateway depends on the VIPs no more than the old one, unless a script set it
-		always := g.always && now >= g.settleAt
-		g.forget()
-		g.always = always
+// testPlan is the observation that refutes needs.
+func (g *Gateway) testPlan() Plan {
+	p := Plan{Pings: 1, Large: g.manner == pinged, Resolve: g.manner != pinged}
+	if g.manner == pinged && g.loss.bursts() {
+		p.Pings = sample
 	}
-	neverHad, settledOwner := g.known == (Route{}), g.holds && now >= g.settleAt
-	switch {
-	case o.Unrelated:
-	case !lost:
-		g.known, g.adopted = o.Route, false
-		g.settled = g.settled || now >= g.settleAt || g.peer.Static // with a static peer, no script changes the routes
-		g.always = g.always || g.settled && !g.holds || g.peer.Static
-	case neverHad && g.peer.Static:
-		g.known, g.always, g.adopted = Route{g.peerDev, g.peer.Gateway}, true, true
-	case neverHad && g.peer.ForOwners && settledOwner:
-		g.known, g.settled, g.adopted = Route{g.peerDev, g.peer.Gateway}, true, true
-	}
+	return p
 }
 
-// learnGateway notes what the gateway can be expected to answer.
-func (g *Gateway) learnGateway(o Observation) {
-	switch {
-	case o.Replies > 0:
-		g.answers, g.worked, g.blocked = true, true, false
-	case o.Served:
-		g.answers, g.blocked, g.flaps = false, true, nil
-	}
-	if g.peer.Gateway != g.known.Gateway || g.blocked {
-		return
-	}
-	g.answers, g.loss.calibrated = g.answers || g.peer.Answers, g.loss.calibrated || g.peer.AnswersAll
-	if o.Size != 0 && o.Size == g.peer.Size {
-		g.large.passed = o.Size
-	}
-}
-
-// shows reports whether the last observation confirms the fault, which can outlast its cause.
-func (g *Gateway) shows(o Observation) bool {
-	switch g.fault() {
+// refutes reports whether an observation that has just been recorded shows that this host lacks a fault. If the
+// gateway has never answered this host's pings, ARP must do.
+func (g *Gateway) refutes(fault string, o Observation) bool {
+	byARP := g.manner == arpOnly && o.Neighbour != Absent
+	switch fault {
+	case fitness.Gateway:
+		return o.Replies > 0 || byARP
 	case fitness.Loss:
-		return o.Replies < o.Pings && g.loss.goesOn()
+		flawless := o.Replies == o.Pings || g.manner != pinged && o.Neighbour != Absent
+		return flawless && !g.loss.measures() && len(g.flaps) == 0
 	case fitness.MTU:
-		return o.Size > 0 && o.Replies == o.Pings
+		return o.LargePassed || byARP
 	}
-	return g.bad > 0
-}
-
-// fault returns the name of the fault, or "".
-func (g *Gateway) fault() string {
-	switch {
-	case g.bad >= confirmations && g.lost:
-		return fitness.NoRoute
-	case g.loss.high || len(g.flaps) >= flapsMany && g.bad < confirmations+followUps:
-		return fitness.Loss
-	case g.bad >= confirmations:
-		return fitness.Gateway
-	case g.large.misses == largeMisses:
-		return fitness.MTU
-	}
-	return ""
-}
-
-// TestPlan is the observation that [Gateway.Judge] needs.
-var TestPlan = Plan{Pings: sample, Large: true}
-
-// Judge answers a fitness.Test by an observation that has just been recorded.
-func (g *Gateway) Judge(finding string, o Observation) fitness.Verdict {
-	refutes := map[string]bool{
-		fitness.NoRoute: true,
-		fitness.Gateway: o.Replies > 0,
-		fitness.Loss:    o.Replies == sample && !g.loss.measures() && len(g.flaps) == 0,
-		fitness.MTU:     o.LargePassed,
-	}
-	switch {
-	case g.bad > 0 || g.fault() != "":
-		return fitness.Unfit
-	case fitness.OfLink(finding) && (o.Route != g.known || !refutes[finding]):
-		return fitness.Unknown
-	}
-	return fitness.Fit
+	return o.Route == g.known
 }

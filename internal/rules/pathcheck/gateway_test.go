@@ -12,92 +12,90 @@ import (
 
 var uplink = Route{"eth0", netip.MustParseAddr("192.0.2.1")}
 
-// watch plays one observation per character: '.' is answered and 'x' is not, '-' has no route and 'd' no link either,
-// 'o' has another gateway and 'u' an unrelated one. With 'M' and 'B' the host gets and loses its VIPs, and with '~'
-// a minute passes. 'w' has a gateway that cannot be resolved, and 'c' no reply but a client. From 'P' to 'p', another
-// director has the route; likewise from 'S', but notify scripts may change routes. 'R' replaces the process.
-func watch(steps string) (g Gateway) {
-	var now time.Duration
-	for k, step := range steps {
-		switch now += time.Second; step {
+// playGateway plays one observation per character: '.' is answered and 'x' is not, 'a' is answered by ARP alone, '-' has no
+// route and 'd' no link either, 'o' has another gateway and 'u' leaves through another interface. 'w' has a gateway
+// that cannot be resolved. With 'M' and 'B' the host gets and loses its VIPs, and with '~' a minute passes. From 'S' on,
+// scripts may change routes, and from 'N' to 'n' clients need the route. 'R' replaces the process.
+func playGateway(steps string) (g Gateway) {
+	var (
+		now   time.Duration
+		needs string
+		moves int
+	)
+	other, wrong := Route{"eth0", netip.MustParseAddr("192.0.2.2")}, Route{"eth0", netip.MustParseAddr("192.0.2.3")}
+	observations := map[rune]Observation{'.': {Route: uplink, Pings: 1, Replies: 1}, 'd': {Dark: true},
+		'x': {Route: uplink, Pings: 1, Neighbour: Absent}, 'a': {Route: uplink, Pings: 1, Neighbour: Present},
+		'o': {Route: other, Pings: 1, Neighbour: Present}, 'w': {Route: wrong, Pings: 1, Neighbour: Absent},
+		'u': {Route: Route{"mgmt", netip.MustParseAddr("198.51.100.1")}}}
+	for _, step := range steps {
+		now += time.Second
+		switch step {
 		case 'M', 'B':
-			g.Hold(now, step == 'M', k == 0)
-		case 'P':
-			g.Expect("eth0", Baseline{Gateway: uplink.Gateway, Static: true, Answers: true})
+			g.Hold(now, step == 'M', moves == 0)
+			moves++
 		case 'S':
-			g.Expect("eth0", Baseline{Gateway: uplink.Gateway, ForOwners: true, Answers: true})
+			g.scripted = true
+		case 'N', 'n':
+			needs = map[rune]string{'N': "eth0"}[step]
 		case 'R':
 			old := g
-			g = Gateway{}
-			g.Recall(old.Memory())
+			g = Gateway{surroundings: surroundings{scripted: old.scripted}}
+			g.recall(old.memory())
 			g.Hold(now, old.holds, true)
-		case 'p':
-			g.Expect("", Baseline{})
 		case '~':
 			now += time.Minute
 		default:
-			g.Record(now, map[rune]Observation{'.': {Route: uplink, Pings: 1, Replies: 1}, 'x': {Route: uplink, Pings: 1}, 'd': {Dark: true},
-				'o': {Route: Route{"eth0", netip.MustParseAddr("192.0.2.2")}}, 'u': {Route: uplink, Unrelated: true},
-				'w': {Route: Route{"eth0", netip.MustParseAddr("192.0.2.3")}, Pings: 1, Unresolved: true},
-				'c': {Route: uplink, Pings: 1, Served: true}}[step])
+			o := observations[step]
+			o.LostFirst = o.Replies == 0
+			g.record(now, sighting{Observation: o, began: now, usable: o.Route.Dev == "eth0", needs: needs})
 		}
 	}
 	return g
 }
 
 func TestGatewayFaults(t *testing.T) {
-	for _, c := range []struct {
-		name, steps string
-		fault       bool
-	}{
-		{"a lost route", "B.M.----", true},
-		{"an owner with scripts, upgraded without its route", "MS----", true},
-		{"a new owner with scripts", "BSM------", false},
-		{"that owner a minute later", "BSM--~----", true},
-		{"a backup with scripts", "BS~------", false},
-		{"that owner once it is a backup", "MS----B~----", true},
-		{"an owner with scripts that has lost its route and then its VIP", "MS.----B-", true},
-		{"that owner if no backup has had the route", "M.----B~----", false},
-		{"a route that all have lost before an upgrade", "B.----R----R----", true},
-		{"the same on the owner", "M.----R----", true},
-		{"a gateway that was silent before an upgrade", "B.xxxxRxxxx", true},
-		{"a gateway that was replaced during an upgrade", "B.Roooooo", false},
-		{"an upgrade before a slow script removes the route", "B-M~..B.R------", false},
-		{"a lost route right after an upgrade", "B.----R", true},
-		{"a route that was restored during an upgrade", "B.----R.", false},
-		{"the route to an owner's new gateway", "B.M~oB----", true},
-		{"a gateway that a script sets and removes", "B.Mo~oB------", false},
-		{"a network restart", "B.---.---", false},
-		{"a restored route", "B.----.", false},
-		{"a host without a route", "B--------", false},
-		{"a silent gateway", "B.xxxx", true},
-		{"a gateway that never answers pings", "Bxxxxxxxx", false},
-		{"the route of such a gateway", "Bx----", true},
-		{"a new gateway that answers no pings", "B.oooooo", false},
-		{"a route through the management network", "Buu------", false},
-		{"a pulled cable", "B.dddddd", false},
-		{"a route that does not return with the link", "B.dddd----", true},
-		{"a fault that outlasts a failover", "B.M----B-", true},
-		{"a route of virtual_routes", "B-M~..B-------", false},
-		{"a route that a slow script removes", "B-M~..B...-------", false},
-		{"the loss of such a route on the owner", "B-M~.----", true},
-		{"an owner after an upgrade", "M.----", true},
-		{"a wrong gateway", "B.Mwwww", true},
-		{"a silent gateway soon after a takeover", "B-M..xxxx", true},
-		{"a wrong gateway without scripts", "B.PMwwww", true},
-		{"a gateway that has never existed", "Bwwwwww", false},
-		{"a wrong gateway since boot", "BPwwww", true},
-		{"no route since boot", "BP----", true},
-		{"once the other director has none either", "BP----p-", false},
-		{"a silent gateway after an upgrade", "MPxxxx", true},
-		{"blocked pings while clients connect", "M.Pxxcxxxxxx", false},
-		{"a gateway that flaps", "B.xx...xx...xx.", true},
-		{"the same, a minute later", "B.xx...xx...xx.~.", false},
-		{"its route after a failover", "M.B.~------", false},
+	const route, gateway = fitness.NoRoute, fitness.Gateway
+	for _, c := range []struct{ name, steps, fault string }{
+		{"a lost route", "B.M.----", route},
+		{"a route that all have lost before an upgrade", "B.----R----R----", route},
+		{"the same on the owner", "M.----R----", route},
+		{"a gateway that was silent before an upgrade", "B.xxxxRxxxx", gateway},
+		{"a gateway that was replaced during an upgrade", "B.Roooooo", ""},
+		{"an upgrade before a slow script removes the route", "SB-M~..B.R------", ""},
+		{"a lost route right after an upgrade", "B.----R", route},
+		{"a route that was restored during an upgrade", "B.----R.", ""},
+		{"the route to an owner's new gateway", "SB.M~oB----", route},
+		{"a gateway that a script sets and removes", "SB.Mo~oB------", ""},
+		{"a network restart", "B.---.---", ""},
+		{"a restored route", "B.----.", ""},
+		{"a host without a route", "B--------", ""},
+		{"a host without a route that clients need", "BN----", route},
+		{"that host once they no longer do", "BN----n-", ""},
+		{"a silent gateway", "B.xxxx", gateway},
+		{"a gateway that stops answering pings", "B.xaaaaaaaa", ""},
+		{"a gateway that never answers pings", "Baaaaaaaa", ""},
+		{"the end of such a gateway", "Baxxxx", gateway},
+		{"the route of such a gateway", "Ba----", route},
+		{"a new gateway that answers no pings", "B.oooooo", ""},
+		{"a route through the management network", "Buu------", ""},
+		{"a fallback to the management network", "B.uuuu", route},
+		{"a pulled cable", "B.dddddd", ""},
+		{"a route that does not return with the link", "B.dddd----", route},
+		{"a fault that outlasts a failover", "B.M----B-", route},
+		{"a route of virtual_routes", "SB-M~..B-------", ""},
+		{"a route that a slow script removes", "SB-M~..B...-------", ""},
+		{"the loss of such a route on the owner", "SB-M~.----", route},
+		{"an owner after an upgrade", "SM.----", route},
+		{"a wrong gateway", "B.Mwwww", gateway},
+		{"a silent gateway soon after a takeover", "SB-M..xxxx", gateway},
+		{"a gateway that has never existed", "Bwwwwww", ""},
+		{"such a gateway if clients need it", "BNwwww", gateway},
+		{"a gateway that flaps", "B.xx...xx...xx.", fitness.Loss},
+		{"the same, a minute later", "B.xx...xx...xx.~.", ""},
+		{"its route after a failover", "SM.B.~------", ""},
 	} {
-		g := watch(c.steps)
-		if _, is := g.Fault(); is != c.fault {
-			t.Errorf("%s (%s): fault %t", c.name, c.steps, is)
+		if g := playGateway(c.steps); g.fault() != c.fault {
+			t.Errorf("%s (%s): fault %q", c.name, c.steps, g.fault())
 		}
 	}
 }
@@ -105,10 +103,9 @@ func TestGatewayFaults(t *testing.T) {
 // A backup does not wait for the confirmation of a missing route, which takes longer than a preemption.
 func TestGatewayDoubtsMissingRoute(t *testing.T) {
 	for steps, want := range map[string]bool{"B.M.dBd-": true, "B.M.dBd-.": false, "B.M.dBd": false, "B.M.-": false,
-		"B--": false} {
-		g := watch(steps)
-		if fault, route := g.Doubt(); (fault != "") != want || want && route != uplink {
-			t.Errorf("%s: %q for %v", steps, fault, route)
+		"B--": false, "BN-": true, "BNw": true, "B.x": false} {
+		if g := playGateway(steps); (g.doubt() != "") != want {
+			t.Errorf("%s: %q", steps, g.doubt())
 		}
 	}
 }
@@ -119,40 +116,74 @@ type link struct {
 	rnd   *rand.Rand
 	now   time.Duration
 	pings int
-	// loses is the share of lost pings, mtu the largest size that passes, and limit the replies per observation.
-	loses      float64
-	mtu, limit int
+	loses float64 // the share of lost packets
+	mtu   int
+	// A token bucket limits the gateway's replies, unless rate is 0. With a negative rate it answers none.
+	rate, tokens float64
 }
 
-func newLink(seed uint64) *link {
-	return &link{rnd: rand.New(rand.NewPCG(seed, 0)), mtu: 1500, limit: sample}
+func newLink(seed uint64) *link { return &link{rnd: rand.New(rand.NewPCG(seed, 0)), mtu: 1500} }
+
+func (l *link) passes() bool { return l.rnd.Float64() >= l.loses }
+
+func (l *link) ping() bool {
+	l.pings++
+	if !l.passes() || l.rate != 0 && l.tokens < 1 {
+		return false
+	}
+	l.tokens--
+	return true
 }
 
 // run observes for a while, or until there is a fault. It returns the fault's text.
 func (l *link) run(d time.Duration) string {
 	for end := l.now + d; l.now < end; {
 		p := l.Next()
-		o := Observation{Route: uplink, Pings: p.Pings}
-		for range p.Pings {
-			if l.rnd.Float64() >= l.loses && o.Replies < l.limit {
-				o.Replies++
+		l.now, l.tokens = l.now+p.Pause, min(max(l.tokens, 0)+l.rate*p.Pause.Seconds(), 5)
+		o := Observation{Route: uplink, Pings: p.Pings, LostFirst: true}
+		if p.Large {
+			o.Size, o.LargePassed = 1500, l.ping() && l.mtu >= 1500
+		}
+		for k := range p.Pings {
+			if l.ping() {
+				o.Replies, o.LostFirst = o.Replies+1, o.LostFirst && k > 0
 			}
 		}
-		if l.now, l.pings = l.now+p.Pause, l.pings+p.Pings; p.Large {
-			o.Size, o.LargePassed, l.pings = 1500, l.mtu >= 1500 && l.rnd.Float64() >= l.loses, l.pings+1
+		if p.Resolve {
+			o.Neighbour = map[bool]Neighbour{true: Present, false: Absent}[l.passes()]
 		}
-		l.Record(l.now, o)
-		if c, is := l.Fault(); is {
-			return c.Text
+		l.record(l.now, sighting{Observation: o, began: l.now, usable: true})
+		if fault := l.fault(); fault != "" {
+			text, _ := l.describe(fault, netip.Addr{})
+			return text
 		}
 	}
 	return ""
 }
 
+// A limit on pings is no loss, whenever it begins, and also after an outage has raised their rate.
+func TestPingLimitIsNoLoss(t *testing.T) {
+	for _, rate := range []float64{1, 1.5, 2, 3, 5} {
+		for _, from := range []time.Duration{0, time.Minute} {
+			l := newLink(1)
+			l.run(from)
+			l.rate = rate
+			fault := l.run(time.Minute)
+			l.loses = 1
+			fault += l.run(2 * time.Second)
+			l.loses = 0
+			fault += l.run(10 * time.Minute)
+			if fault != "" || l.isUneasy() {
+				t.Errorf("%v a second from %v: %q, %+v", rate, from, fault, l.Next())
+			}
+		}
+	}
+}
+
 // In a day with 1 % loss in each direction and a short pause every ten minutes, there is no fault.
 func TestGatewayToleratesLoss(t *testing.T) {
 	for name, change := range map[string]func(*link){"plain": func(*link) {}, "small MTU": func(l *link) { l.mtu = 1400 },
-		"limited replies": func(l *link) { l.limit = 1 }} {
+		"limited replies": func(l *link) { l.rate = 1 }} {
 		l := newLink(1)
 		for change(l); l.now < 24*time.Hour; {
 			l.loses = 0.02
@@ -206,14 +237,14 @@ func TestLossIsSuspectedFirst(t *testing.T) {
 		l, suspected := newLink(seed), false
 		l.run(time.Minute)
 		for l.loses = 0.3; l.run(time.Second) == ""; {
-			suspected = suspected || l.Suspect() == fitness.Loss
+			suspected = suspected || l.suspect() == fitness.Loss
 		}
 		l.loses = 0
 		for range 20 {
 			l.run(time.Second)
 		}
-		if !suspected || l.Suspect() != "" {
-			t.Errorf("seed %d: suspected before: %t, after the repair: %q", seed, suspected, l.Suspect())
+		if !suspected || l.suspect() != "" {
+			t.Errorf("seed %d: suspected before: %t, after the repair: %q", seed, suspected, l.suspect())
 		}
 	}
 }

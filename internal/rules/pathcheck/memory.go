@@ -2,6 +2,7 @@ package pathcheck
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/internal/rules/fitness"
@@ -16,42 +17,86 @@ type Memory struct {
 	Findings bool `json:"findings,omitempty"`
 }
 
-// GatewayMemory is a default route that the host has had.
+// GatewayMemory is a route that the host has had.
 type GatewayMemory struct {
-	Dev string `json:"dev,omitempty"`
-	Baseline
+	Dev        string     `json:"dev,omitempty"`
+	Gateway    netip.Addr `json:"gateway"`
+	Static     bool       `json:"static,omitempty"` // the route does not depend on the director's VIPs
+	Answers    bool       `json:"answers,omitempty"`
+	AnswersAll bool       `json:"answers_all,omitempty"` // it does not limit its replies
+	Size       int        `json:"size,omitempty"`        // of a large ping that passes
 	// Fault is reported again at once, so that an upgrade does not look like a repair.
 	Fault string        `json:"fault,omitempty"`
 	Since time.Duration `json:"since_ns,omitempty"` // from boot
 }
 
-// Memory returns what has worked, whether or not it still does.
-func (g *Gateway) Memory() GatewayMemory {
-	if g.adopted || !g.settled {
+// remember saves the Memory if it has changed. A harmless fault is left out with its route, so that the next
+// process takes the present state as normal.
+func (m *Machine) remember() {
+	now := Memory{Findings: m.host.reports(m.now) && len(m.host.Findings) > 0}
+	if m.site.checks {
+		now.Services = m.tracker.Memory()
+	}
+	for f := range family(len(m.routes)) {
+		if g := &m.routes[f]; !m.isHarmless(routeKey(f, g.fault())) {
+			now.Gateways[f] = g.memory()
+		}
+	}
+	old := &m.saved
+	if now.Gateways != old.Gateways || now.Findings != old.Findings || !slices.Equal(now.Services, old.Services) {
+		m.saved = now
+		m.do(Remember{now})
+	}
+}
+
+// recall takes the Memory of an earlier process. It must precede all other events.
+func (m *Machine) recall(from Memory) {
+	m.saved = from
+	m.tracker.Recall(m.now, from.Services)
+	for k, g := range from.Gateways {
+		m.routes[k].recall(g)
+	}
+	if from.Findings {
+		m.host.reportFrom = m.now
+	}
+}
+
+// memory returns what has worked, whether or not it still does.
+func (g *Gateway) memory() GatewayMemory {
+	if !g.known.Gateway.IsValid() || g.origin == provisional {
 		return GatewayMemory{}
 	}
-	m := GatewayMemory{Dev: g.known.Dev, Baseline: g.expected(), Fault: g.fault()}
+	m := GatewayMemory{Dev: g.known.Dev, Gateway: g.known.Gateway, Static: g.origin == permanent,
+		Answers: g.manner == pinged, AnswersAll: g.loss.bursts(), Size: g.large.passed, Fault: g.fault()}
 	if m.Fault != "" {
 		m.Since = g.since
 	}
 	return m
 }
 
-// Recall takes the Memory of an earlier process. It must precede the first Hold.
-func (g *Gateway) Recall(m GatewayMemory) {
+func (g *Gateway) recall(m GatewayMemory) {
 	if !m.Gateway.IsValid() {
 		return
 	}
-	g.known, g.always, g.settled = Route{m.Dev, m.Gateway}, m.Static, true
-	g.answers, g.worked, g.loss.calibrated, g.large.passed = m.Answers, m.Answers, m.AnswersAll, m.Size
-	switch g.since = m.Since; m.Fault {
+	g.known, g.origin, g.large.passed, g.since = Route{m.Dev, m.Gateway}, withVIP, m.Size, m.Since
+	g.lacksMAC = true
+	if m.Static {
+		g.origin = permanent
+	}
+	if m.Answers {
+		g.manner, g.worked = pinged, true
+	}
+	if m.AnswersAll {
+		g.loss.method = bySamples
+	}
+	switch m.Fault {
 	case fitness.NoRoute, fitness.Gateway:
-		g.bad, g.lost, g.worked = confirmations, m.Fault == fitness.NoRoute, g.worked || m.Fault == fitness.Gateway
+		g.bad, g.outage, g.worked = confirmations, m.Fault, g.worked || m.Fault == fitness.Gateway
 	case fitness.MTU:
 		g.large.misses = largeMisses
 	case fitness.Loss:
-		if g.loss.calibrated { // otherwise no measurement would end it
-			g.loss.lost, g.loss.high = []int{lossLow}, true
+		if g.loss.bursts() { // otherwise no measurement would end it
+			g.loss.rounds, g.loss.high = []round{{lossLow, 1}}, true
 		}
 	}
 }
@@ -68,9 +113,9 @@ func (t *Tracker) Memory() (worked []netip.AddrPort) {
 
 // Recall takes the Memory of an earlier process. It must precede the first Pick.
 func (t *Tracker) Recall(now time.Duration, worked []netip.AddrPort) {
-	t.targets = map[netip.AddrPort]*target{}
+	t.targets = map[netip.AddrPort]*probed{}
 	for _, addr := range worked {
-		t.targets[addr] = &target{addr: addr, listed: now, expected: true, worked: true}
+		t.targets[addr] = &probed{addr: addr, listed: now, expected: true, worked: true}
 		t.sample(t.targets[addr])
 	}
 }

@@ -3,14 +3,21 @@ package pathcheck
 const (
 	// sample is the number of pings of an observation that measures loss.
 	sample = 5
-	// calibrations is how often a gateway may fail to answer a whole sample. It then counts as limiting its replies,
-	// and loss is not measured.
-	calibrations = 3
+	// A gateway that answers cleanSamples in a row does not limit its replies at that rate. It gets
+	// calibrations tries. Otherwise, and if it answers no pings, loss is measured by single packets.
+	cleanSamples, calibrations = 4, 3
 	// Of the last lossWindow samples, lossyRounds must have lost pings, lossHigh in all, to begin a loss. A pause
 	// loses its pings in a row, which is not enough. Fewer than lossLow end it.
 	lossWindow, lossyRounds, lossHigh, lossLow = 12, 6, 10, 3
 	// With likelyRounds and lossLikely instead, a loss is suspected.
 	likelyRounds, lossLikely = 2, 4
+	// Random loss takes the first ping of a sample as often as the others, and a rate limit hardly ever does.
+	// So one in firstShare lost pings must be a first one.
+	firstShare = 4 * sample
+	// Single packets count once singlesTried have passed in a row, and singlesClean end a measurement.
+	// singlesHigh of the last singlesWindow begin a loss, and singlesLikely a suspicion.
+	singlesTried, singlesClean                = 3, 8
+	singlesWindow, singlesHigh, singlesLikely = 20, 6, 3
 	// calmAfter samples without a loss end a measurement.
 	calmAfter = 4
 	// largeEvery is the number of observations per ping of full size. After largeMisses that are lost while all
@@ -18,47 +25,137 @@ const (
 	largeEvery, largeMisses = 4, 5
 )
 
-// loss measures how many pings a gateway loses, once it has lost one.
+// method is how loss is measured.
+type method uint8
+
+const (
+	calibrating method = iota
+	bySamples
+	awaitingSingles // too few single packets have passed yet
+	bySingles
+)
+
+// round is the loss of one observation.
+type round struct{ lost, first int }
+
+// loss measures how many packets a gateway loses, once it has lost one.
 type loss struct {
-	tries      int
-	calibrated bool
-	lost       []int // per observation, since the measurement began
-	likely     bool
-	high       bool
+	method       method
+	tries, clean int
+	rounds       []round // since the measurement began
+	likely, high bool
+	persists     bool // a few calm rounds do not end the measurement
 }
 
-func (l *loss) calibrates() bool { return !l.calibrated && l.tries < calibrations }
+func (l *loss) calibrates() bool { return l.method == calibrating }
 
-func (l *loss) measures() bool { return len(l.lost) > 0 }
+func (l *loss) bursts() bool { return l.method == bySamples }
 
-// goesOn reports whether the last few samples alone have more loss than a sound link.
+func (l *loss) measures() bool { return len(l.rounds) > 0 }
+
+func (l *loss) end() { l.rounds, l.likely, l.high = nil, false, false }
+
+// backOff gives up samples, which the gateway does not answer in full.
+func (l *loss) backOff() { *l = loss{method: awaitingSingles} }
+
+// goesOn reports whether the last few rounds alone have more loss than a sound link.
 func (l *loss) goesOn() bool {
-	total := 0
-	for _, n := range l.lost[max(0, len(l.lost)-calmAfter):] {
-		total += n
+	if !l.measures() || l.rounds[len(l.rounds)-1].lost == 0 {
+		return false
 	}
-	return total >= calmAfter
+	total := 0
+	for _, r := range l.rounds[max(0, len(l.rounds)-calmAfter):] {
+		total += r.lost
+	}
+	return total >= calmAfter || !l.bursts()
 }
 
-func (l *loss) record(o Observation) {
-	missing := o.Pings - o.Replies
-	if l.calibrates() && o.Pings == sample {
-		l.tries, l.calibrated = l.tries+1, missing == 0
+// record takes pings. afterPause says that none of the previous observation was answered.
+func (l *loss) record(o Observation, afterPause bool) {
+	switch missing := o.Pings - o.Replies; l.method {
+	case calibrating:
+		l.calibrate(o)
+	case bySamples:
+		l.recordSample(missing, o.LostFirst && o.Replies > 0 && !afterPause) // a pause, or its end, is not random
+	case awaitingSingles, bySingles:
+		l.recordOne(o.LostFirst)
 	}
-	if !l.calibrated || missing == 0 && !l.measures() {
-		return
+}
+
+func (l *loss) calibrate(o Observation) {
+	switch {
+	case o.Pings < sample:
+	case o.Replies < o.Pings:
+		l.tries, l.clean = l.tries+1, 0
+	default:
+		l.clean++
 	}
-	l.lost = append(l.lost[max(0, len(l.lost)-lossWindow+1):], missing)
-	total, rounds, calm := 0, 0, 0
-	for _, n := range l.lost {
-		if total, calm = total+n, calm+1; n > 0 {
-			rounds, calm = rounds+1, 0
+	if l.clean == cleanSamples {
+		*l = loss{method: bySamples}
+	} else if l.tries == calibrations {
+		l.backOff()
+	}
+}
+
+// add returns the sum of the window with one more round, the number of rounds with a loss, and the number of
+// rounds since the last.
+func (l *loss) add(lost int, lostFirst bool) (sum round, lossy, calm int) {
+	next := round{lost: lost}
+	if lostFirst {
+		next.first = 1
+	}
+	window := singlesWindow
+	if l.bursts() {
+		window = lossWindow
+	}
+	l.rounds = append(l.rounds[max(0, len(l.rounds)-window+1):], next)
+	for _, r := range l.rounds {
+		sum.lost, sum.first, calm = sum.lost+r.lost, sum.first+r.first, calm+1
+		if r.lost > 0 {
+			lossy, calm = lossy+1, 0
 		}
 	}
-	l.high = total >= lossHigh && rounds >= lossyRounds || l.high && total >= lossLow
-	l.likely = total >= lossLikely && rounds >= likelyRounds
-	if !l.high && calm >= calmAfter {
-		l.lost, l.likely = nil, false
+	return sum, lossy, calm
+}
+
+func (l *loss) recordSample(lost int, lostFirst bool) {
+	if lost == 0 && !l.measures() {
+		return
+	}
+	sum, lossy, calm := l.add(lost, lostFirst)
+	random, heavy := sum.first*firstShare >= sum.lost, sum.lost >= lossHigh && lossy >= lossyRounds
+	l.high = heavy && random || l.high && sum.lost >= lossLow
+	l.likely = sum.lost >= lossLikely && lossy >= likelyRounds
+	switch {
+	case sum.first == 0 && lossy == lossWindow: // the gateway has begun to limit its replies
+		*l = loss{method: bySingles}
+	case !l.high && calm >= calmAfter && !l.persists:
+		l.end()
+	}
+}
+
+func (l *loss) recordOne(lost bool) {
+	if l.method != bySingles {
+		if l.method != awaitingSingles || lost {
+			l.backOff()
+			return
+		}
+		l.clean++
+		if l.clean == singlesTried {
+			l.method = bySingles
+		}
+		return
+	}
+	n := 0
+	if lost {
+		n = 1
+	} else if !l.measures() {
+		return
+	}
+	sum, _, calm := l.add(n, lost)
+	l.high, l.likely = l.high || sum.lost >= singlesHigh, sum.lost >= singlesLikely
+	if calm >= singlesClean && !l.persists || sum.lost == 0 {
+		l.end()
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 // The status lists the probes of the first samplesPerVIP services of each VIP, up to maxSamples.
 const samplesPerVIP, maxSamples = 3, 64
 
-func (t *Tracker) sample(x *target) {
+func (t *Tracker) sample(x *probed) {
 	if len(t.samples) == maxSamples {
 		return
 	}
@@ -35,18 +35,24 @@ func (t *Tracker) Probes() (list []fitness.Probe) {
 		p := fitness.Probe{Service: x.addr, Worked: x.worked, Failures: x.dead}
 		switch {
 		case x.listed != t.round:
-		case x.probedAt == 0:
+		case x.probedAt == 0 || x.outdated:
 			p.Result = fitness.Pending
 		case x.down():
-			p.Result, p.At, p.Misdelivered = fitness.Down, x.probedAt, x.returned
+			p.Result, p.At, p.Misdelivered = fitness.Down, x.probedAt, x.how == returned
 		case x.dead > 0:
-			p.Result, p.At, p.Misdelivered = fitness.Failed, x.probedAt, x.returned
+			p.Result, p.At, p.Misdelivered = fitness.Failed, x.probedAt, x.how == returned
 		default:
 			p.Result, p.At = fitness.Passed, x.probedAt
 		}
 		list = append(list, p)
 	}
 	return list
+}
+
+// passedSince reports whether the last probe of a service has passed, and was sent after an instant.
+func (t *Tracker) passedSince(service netip.AddrPort, at time.Duration) bool {
+	x := t.targets[service]
+	return x != nil && x.probedAt > at && x.due-interval >= at && x.bad == 0
 }
 
 // FailsSince returns when the probes of a service began to fail, or 0.

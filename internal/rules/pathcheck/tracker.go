@@ -55,29 +55,32 @@ type Result struct {
 	Sent, Accepted, Refused int
 	// Returned counts the attempts that the network has delivered to this host, which does not have the VIP.
 	Returned int
+	// Unresolved says that no host answers ARP or neighbour discovery for the VIP.
+	Unresolved bool
 	// Unsent says why nothing was sent, unless the status explains that already.
 	Unsent string
 }
 
 // Tracker holds the probe history of all services. The zero value is ready for use.
 type Tracker struct {
-	targets map[netip.AddrPort]*target
-	failing []*target     // those with losses, in the order in which the losses began
+	targets map[netip.AddrPort]*probed
+	failing []*probed     // those with losses, in the order in which the losses began
 	burstAt time.Duration // no burst before this time
 	sent    []attempt     // the attempts of the last interval
-	unsent  []*target     // those whose last probe could not be sent, up to maxReported
-	samples []*target     // see Probes
+	unsent  []*probed     // those whose last probe could not be sent, up to maxReported
+	samples []*probed     // see Probes
 	round   time.Duration // the last Pick
 	// roomToRecheck says that two attempts for each service fit into rateLimit.
 	roomToRecheck bool
 }
 
 type attempt struct {
-	to *target
+	to *probed
 	at time.Duration
 }
 
-type target struct {
+// probed is the history of one service.
+type probed struct {
 	addr        netip.AddrPort
 	listed, due time.Duration
 	owner       [6]byte
@@ -86,6 +89,7 @@ type target struct {
 	expected bool
 	worked   bool          // it has answered before
 	probedAt time.Duration // 0 if there is no current result
+	outdated bool          // the losses precede a move or a repair
 	losses
 	whyUnsent   string
 	unsentSince time.Duration
@@ -93,12 +97,34 @@ type target struct {
 }
 
 type losses struct {
-	since             time.Duration
-	bad               int // probes with a loss
-	dead, good        int // attempts of the latest probes in a row that lost everything, or nothing
-	refused, returned bool
-	rechecks          bool // the next probe follows after recheckAfter
-	lastBurst         time.Duration
+	since      time.Duration
+	bad        int // probes with a loss
+	dead, good int // attempts of the latest probes in a row that lost everything, or nothing
+	how        failure
+	rechecks   bool // the next probe follows after recheckAfter
+	lastBurst  time.Duration
+}
+
+// failure is how the last probe has failed.
+type failure uint8
+
+const (
+	unanswered failure = iota
+	refused
+	returned
+	unresolved
+)
+
+func (r Result) failure() failure {
+	switch {
+	case r.Unresolved:
+		return unresolved
+	case r.Returned == r.Sent:
+		return returned
+	case r.Refused > 0:
+		return refused
+	}
+	return unanswered
 }
 
 func (l *losses) down() bool { return l.dead >= downAfter }
@@ -109,15 +135,15 @@ func (l *losses) reported() bool { return l.down() || l.bad >= lossyAfter && l.g
 // the file names it explicitly.
 func (t *Tracker) Pick(now time.Duration, targets iter.Seq2[netip.AddrPort, bool]) (probes []Probe) {
 	if t.targets == nil {
-		t.targets = map[netip.AddrPort]*target{}
+		t.targets = map[netip.AddrPort]*probed{}
 	}
-	var next []*target // the most overdue ones
+	var next []*probed // the most overdue ones
 	services := 0
 	t.round = now
 	for addr, named := range targets {
 		x := t.targets[addr]
 		if x == nil {
-			x = &target{addr: addr}
+			x = &probed{addr: addr}
 			t.targets[addr] = x
 			t.sample(x)
 		}
@@ -129,22 +155,22 @@ func (t *Tracker) Pick(now time.Duration, targets iter.Seq2[netip.AddrPort, bool
 			next = slices.Insert(next, at, x)[:min(len(next)+1, maxTargets)]
 		}
 	}
-	maps.DeleteFunc(t.targets, func(_ netip.AddrPort, x *target) bool { return now-x.listed > forgetAfter })
-	t.samples = slices.DeleteFunc(t.samples, func(x *target) bool { return t.targets[x.addr] == nil })
+	maps.DeleteFunc(t.targets, func(_ netip.AddrPort, x *probed) bool { return now-x.listed > forgetAfter })
+	t.samples = slices.DeleteFunc(t.samples, func(x *probed) bool { return t.targets[x.addr] == nil })
 	for _, x := range slices.Concat(t.failing, t.samples) {
 		if x.listed != now {
 			t.clear(x)
 			x.probedAt = 0
 		}
 	}
-	t.unsent = slices.DeleteFunc(t.unsent, func(x *target) bool { return x.listed != now })
+	t.unsent = slices.DeleteFunc(t.unsent, func(x *probed) bool { return x.listed != now })
 	t.sent = slices.DeleteFunc(t.sent, func(a attempt) bool { return now-a.at >= interval })
 	t.roomToRecheck = 2*services <= rateLimit
 	room := math.MaxInt
 	if services <= rateLimit { // more services cannot all be probed within the limit
 		room = rateLimit - len(t.sent)
 	}
-	send := func(x *target, count int) {
+	send := func(x *probed, count int) {
 		probes, x.due = append(probes, Probe{x.addr, count}), now+interval
 		t.sent = append(t.sent, slices.Repeat([]attempt{{x, now}}, count)...)
 	}
@@ -163,9 +189,9 @@ func (t *Tracker) Pick(now time.Duration, targets iter.Seq2[netip.AddrPort, bool
 	return probes
 }
 
-func (t *Tracker) clear(x *target) {
+func (t *Tracker) clear(x *probed) {
 	x.losses = losses{}
-	t.failing = slices.DeleteFunc(t.failing, func(o *target) bool { return o == x })
+	t.failing = slices.DeleteFunc(t.failing, func(o *probed) bool { return o == x })
 }
 
 // DiscardFailures is for the end of a fault of this director's own link, which can have caused them all.
@@ -176,9 +202,27 @@ func (t *Tracker) DiscardFailures() {
 	}
 }
 
+// Hasten has a service probed in the next round.
+func (t *Tracker) Hasten(service netip.AddrPort) {
+	if x := t.targets[service]; x != nil {
+		x.due = 0
+	}
+}
+
+// Outdate hides the failures of some services until their next probe, which follows at once. It is for a new
+// owner or a repair. Neither has counted the earlier probes against a rate limit.
+func (t *Tracker) Outdate(changed func(netip.AddrPort) bool) {
+	for _, x := range t.failing {
+		if changed(x.addr) {
+			x.outdated, x.due = true, 0
+			t.sent = slices.DeleteFunc(t.sent, func(a attempt) bool { return a.to == x })
+		}
+	}
+}
+
 // suspect returns the service that gets a burst now, if any. A service that is down gets none, so a
 // rate limit that the usual probes do not exceed can expire.
-func (t *Tracker) suspect(now time.Duration) (first *target) {
+func (t *Tracker) suspect(now time.Duration) (first *probed) {
 	if now < t.burstAt {
 		return nil
 	}
@@ -206,6 +250,9 @@ func (t *Tracker) Record(now time.Duration, r Result) {
 		x.due, x.probedAt = now, 0
 		return
 	}
+	if r.Unresolved {
+		r.Owner = x.owner
+	}
 	if r.Owner != x.owner && !x.down() { // the failover explains the losses
 		t.clear(x)
 	}
@@ -228,15 +275,15 @@ func (t *Tracker) Record(now time.Duration, r Result) {
 		if x.rechecks = unconfirmed || x.down() && !wasDown && x.worked; x.rechecks {
 			x.due = now + recheckAfter
 		}
-		x.good, x.refused, x.returned = 0, r.Refused > 0, r.Returned == r.Sent
+		x.good, x.how = 0, r.failure()
 	}
 	if x.worked = x.worked || r.Accepted > 0; !unconfirmed {
 		x.probedAt = now
 	}
-	x.expected = x.expected || x.worked
+	x.expected, x.outdated = x.expected || x.worked, x.outdated && unconfirmed
 }
 
-func (t *Tracker) recordUnsent(now time.Duration, x *target, why string) {
+func (t *Tracker) recordUnsent(now time.Duration, x *probed, why string) {
 	switch at := slices.Index(t.unsent, x); {
 	case why == "" && at >= 0:
 		t.unsent = slices.Delete(t.unsent, at, at+1)
@@ -250,7 +297,8 @@ func (t *Tracker) recordUnsent(now time.Duration, x *target, why string) {
 func (t *Tracker) Conditions() (list []node.Condition) {
 	for _, expected := range []bool{true, false} {
 		for _, x := range t.failing {
-			if x.expected == expected && x.reported() && len(list) < maxReported {
+			current := x.reported() && !x.outdated
+			if x.expected == expected && current && len(list) < maxReported {
 				list = append(list, x.condition())
 			}
 		}
@@ -265,14 +313,19 @@ func (t *Tracker) Conditions() (list []node.Condition) {
 	return list
 }
 
-func (x *target) condition() node.Condition {
+func (x *probed) condition() node.Condition {
 	c := node.Condition{Kind: node.EventPathProbe, Subject: x.addr.String(), SinceAt: x.since}
 	fail := "get no reply"
-	if x.refused {
+	if x.how == refused {
 		fail = "are refused"
 	}
 	switch {
-	case x.returned && x.down(): // this needs no earlier success
+	case x.how == unresolved && x.down():
+		c.Critical, c.Text = true, "the VIP's owner does not answer ARP or neighbour discovery for it, so "+
+			"clients probably fail"
+		c.Todo = "check the owner's switch port, including ARP inspection, or try another owner with " +
+			"clusterctl failover " + shellescape.Quote(x.addr.Addr().String())
+	case x.how == returned && x.down(): // this needs no earlier success
 		c.Critical, c.Text = true, "the network delivers this VIP to the director that tests it, which is not the "+
 			"owner, so clients probably fail"
 		c.Todo = "point the gateway's route or the provider's address at the owner; if a notify script does that, " +

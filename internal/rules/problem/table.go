@@ -143,7 +143,7 @@ var table = []Spec{
 	{"member.unreached", Warning, Management, notifies, "other members cannot connect to a member", nil},
 	{"notify.failed", Warning, Redundancy, notifies, "a notify script failed", nil},
 	{"notify.slow", Remark, NoImpact, 0, "a notify script is slow", nil},
-	{"path.finding", Warning, Clients, notifies, "a fault of the host or its link blocks client traffic",
+	{"path.finding", Warning, Clients, notifies, "clients fail, or a fault of the host or its link can make them fail",
 		[]Code{"link.loss", "member.unreached"}},
 	{"path.probe", Critical, Clients, notifies, "test connections through a VIP fail", nil},
 	{"port.address", Warning, Management, notifies, "the cluster port cannot be opened", nil},

@@ -29,7 +29,7 @@ func allowInvalid(p Packet) (command, last string) {
 	if p.Hook == Forward {
 		setting = "net.ipv4.vs.conntrack=1"
 	}
-	return "sysctl -w " + setting, "to make the setting permanent, add it to a file in /etc/sysctl.d"
+	return "sysctl -w " + shellescape.Quote(setting), "to make the setting permanent, add it to a file in /etc/sysctl.d"
 }
 
 func (d Drop) allowInFirewalld(p Packet) (command, last string) {

@@ -140,7 +140,7 @@ const (
 	EventPanicBegun EventKind = "panic.begun"
 	// The panic_threshold setting no longer keeps any failed real server in service.
 	EventPanicOver EventKind = "panic.over"
-	// A periodic host check found a fault that affects client traffic. See clusterctl doctor.
+	// Clients fail on this director, or a check has found a fault that can make them fail.
 	EventPathFinding EventKind = "path.finding"
 	// The director announces a VIP by BGP.
 	EventRouteAnnounced EventKind = "route.announced"

@@ -23,7 +23,7 @@ type Checker struct {
 	routes routeState
 	conns  connState
 
-	violations [sticky + 1]int // by the number of the invariant
+	violations [needed + 1]int // by the number of the invariant
 	apart      int             // times that two hosts held a VIP without hearing each other
 }
 
@@ -33,7 +33,7 @@ func New(world World, hosts []*Host) *Checker {
 		conns: connState{byKey: map[[2]netip.AddrPort]*conn{}, coverage: map[string]int{}}}
 }
 
-// The safety invariants, S1 to S9.
+// The safety invariants, S1 to S10.
 const (
 	exclusive = iota + 1
 	leased
@@ -44,11 +44,17 @@ const (
 	synced
 	served
 	sticky
+	needed
 )
 
 func (j *Checker) violate(invariant int, format string, args ...any) {
 	j.violations[invariant]++
 	j.world.Note("", journal.Violation, fmt.Sprintf("S%d VIOLATED: ", invariant)+fmt.Sprintf(format, args...))
+}
+
+// NeedlessFailover reports a violation of S10.
+func (j *Checker) NeedlessFailover(instance, from string) {
+	j.violate(needed, "an automatic failover has taken %s from %s, whose clients were served", instance, from)
 }
 
 // OwnerCoverage counts the split brains so far.
@@ -95,6 +101,9 @@ func (j *Checker) Check(withS1, withLiveness bool, lastElection time.Duration) (
 	}
 	j.checkFlows(&r)
 	j.checkRoutes(&r)
+	if j.violations[needed] > 0 {
+		j.tally(&r, needed, "automatic failover")
+	}
 	if withLiveness {
 		j.checkLiveness(&r)
 	}

@@ -72,6 +72,9 @@ func (k *Kernel) inputVRRP(n *NIC, f *wire.Frame) bool {
 }
 
 func (k *Kernel) inputIPv4(n *NIC, f *wire.Frame) {
+	if f.IP.Protocol == wire.ProtoTCP {
+		k.user.SawSegment(f)
+	}
 	switch {
 	case !k.filterInput(n, f) || k.inputVRRP(n, f):
 	case f.IP.Protocol == wire.ProtoIGMP:

@@ -17,6 +17,8 @@ import (
 type Userspace interface {
 	// SawAdvert is the packet socket's copy of an advert, which it gets before the firewall.
 	SawAdvert(n *NIC, f wire.Frame)
+	// SawSegment is the same for a TCP segment.
+	SawSegment(f *wire.Frame)
 	// Advert is a packet on a VRRP socket.
 	Advert(n *NIC, p vrrp.Packet)
 	// ClusterData is the payload of a segment to the cluster port.

@@ -167,6 +167,20 @@ func (v View) IPVSHistory() []TableAt {
 	return v.k.lvs.history
 }
 
+// ServersOf returns the real servers to which IPVS gives new connections of a TCP service.
+func (v View) ServersOf(service netip.AddrPort) (list []netip.AddrPort) {
+	if v.k.lvs == nil {
+		return nil
+	}
+	e, _ := v.k.lvs.find(service)
+	for _, d := range e.Destinations {
+		if d.Weight > 0 {
+			list = append(list, d.AddrPort())
+		}
+	}
+	return list
+}
+
 // ConnCounts returns the connection counts of a real server in the IPVS table.
 func (v View) ConnCounts(service ipvs.Key, server netip.AddrPort) (active, inactive int) {
 	c := v.k.lvs.counts[destKey{service, server}]

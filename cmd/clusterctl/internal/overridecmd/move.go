@@ -66,8 +66,8 @@ when it releases a VIP, and then uses priority 1.
 For an active-active VIP, the director makes its BGP route less preferred, and
 withdraws it once traffic has moved away. The command waits for the withdrawal.
 
-The command also waits until the test connections that passed before pass again,
-for up to 85 s. If they do not, the drain stays, and the exit status is 1.
+The command also waits, for up to 85 s, until the new owner serves clients or
+test connections. If it does not, the drain stays, and the exit status is 1.
 
 A VIP that follows a "primary" script stays on the primary, because the database
 decides. The command then moves the other VIPs and exits with status 1, or with
@@ -126,8 +126,8 @@ This administrative override lasts until you run "failover --undo", the --for
 time expires, or the new owner loses the VIP. The configured priorities then
 apply again.
 
-The command waits until the test connections that passed before pass again, for
-up to 85 s. If they do not, the override stays, and the exit status is 1.
+The command waits, for up to 85 s, until the new owner serves clients or test
+connections. If it does not, the override stays, and the exit status is 1.
 
 A VIP that follows a "primary" script cannot be moved this way. Switch the
 database over instead.`,
@@ -162,7 +162,7 @@ database over instead.`,
 type moveResult struct {
 	api.MoveAnswer
 	Seconds float64 `json:"seconds"`
-	// Failing are the services whose test connections passed before the move, and have not since.
+	// Failing are the services whose clients or test connections passed before the move, and have not since.
 	Failing []string `json:"failing,omitempty"`
 }
 

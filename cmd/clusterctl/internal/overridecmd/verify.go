@@ -13,6 +13,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/program/console"
 	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/serving"
 	"quorate/node"
 	"quorate/node/directors"
 )
@@ -22,17 +23,20 @@ const (
 	verifyFor = 85 * time.Second
 	// probesBegin is how soon a director that has released a VIP begins to probe it.
 	probesBegin = 4 * time.Second
+	// clientsAppear is how long a new owner gets to see the clients that its predecessor had.
+	clientsAppear = 3 * time.Second
 	// slowVerify is when the user is told what the command waits for.
 	slowVerify = 5 * time.Second
 )
 
-// verification follows the test connections that passed before a move.
+// verification follows the services that clients or test connections reached before a move.
 type verification struct {
-	instances map[netip.AddrPort]string // of the services that have not passed again yet
-	from      map[string]string         // the old owner of each instance
-	movedAt   time.Time                 // by the clock of the director that is asked
-	failing   []string
-	untested  []string // no director can probe them
+	instances  map[netip.AddrPort]string // of the services that have not passed again yet
+	from       map[string]string         // the old owner of each instance
+	hadClients map[netip.AddrPort]bool
+	movedAt    time.Time // by the clock of the director that is asked
+	failing    []string
+	untested   []string // no director can probe them
 }
 
 // newVerification must precede the moves.
@@ -48,17 +52,20 @@ func newVerification(ctx context.Context, cl *api.Client, moves []directors.Move
 }
 
 func verificationOf(before *health.Status, moves []directors.Move) *verification {
-	v := &verification{instances: map[netip.AddrPort]string{}, from: map[string]string{}}
+	v := &verification{instances: map[netip.AddrPort]string{}, from: map[string]string{},
+		hadClients: map[netip.AddrPort]bool{}}
 	worked, probed := map[netip.AddrPort]bool{}, map[netip.AddrPort]bool{} // the owner may know the former alone
 	for _, n := range before.Nodes {
 		for _, p := range n.Probes {
 			worked[p.Service], probed[p.Service] = worked[p.Service] || p.Worked, probed[p.Service] || p.Result != ""
+			v.hadClients[p.Service] = v.hadClients[p.Service] || p.Clients != ""
 		}
 	}
 	for _, m := range moves {
 		v.from[m.Instance] = m.From
 		for service := range worked {
-			if worked[service] && probed[service] && slices.Contains(m.VIPs, service.Addr().String()) {
+			reached := worked[service] && probed[service] || v.hadClients[service]
+			if reached && slices.Contains(m.VIPs, service.Addr().String()) {
 				v.instances[service] = m.Instance
 			}
 		}
@@ -87,26 +94,36 @@ func (v *verification) look(st *health.Status) (open bool) {
 	return open
 }
 
-// result returns the best that the backups have found since the move, or "" if none of them can tell. scriptless says
-// that no notify script can still be at work.
-func (v *verification) result(st *health.Status, service netip.AddrPort, instance string) (best fitness.ProbeResult, scriptless bool) {
-	rank := []fitness.ProbeResult{"", fitness.Pending, fitness.Failed, fitness.Down, fitness.Passed}
+// result returns the verdict since the move, or "" if no director can tell. scriptless says that no notify script can
+// still be at work.
+func (v *verification) result(st *health.Status, service netip.AddrPort, instance string) (_ fitness.ProbeResult, scriptless bool) {
+	var (
+		clients fitness.ClientState
+		probes  []fitness.ProbeResult
+	)
 	for _, n := range st.Nodes {
-		in := slices.IndexFunc(n.Instances, func(in node.InstanceStatus) bool { return in.Name == instance && in.State == "BACKUP" })
-		at := slices.IndexFunc(n.Probes, func(p fitness.Probe) bool { return p.Service == service && p.Result != "" })
-		if in < 0 || at < 0 {
+		at := slices.IndexFunc(n.Instances, func(in node.InstanceStatus) bool { return in.Name == instance })
+		k := slices.IndexFunc(n.Probes, func(p fitness.Probe) bool { return p.Service == service })
+		if at < 0 || k < 0 {
 			continue
 		}
-		result := n.Probes[at].Result
-		if n.Name != v.from[instance] && n.Probes[at].Time.Add(-n.Ahead).Before(v.movedAt) { // an owner has no old results
-			result = fitness.Pending
-		}
-		witness := result == fitness.Passed || !n.Instances[in].Fitness.BadLink()
-		if witness && slices.Index(rank, result) > slices.Index(rank, best) {
-			best, scriptless = result, !n.Instances[in].Notifies
+		in, p := n.Instances[at], n.Probes[k]
+		scriptless = !in.Notifies
+		isOld := n.Name != v.from[instance] && p.Time.Add(-n.Ahead).Before(v.movedAt) // an owner has no old results
+		switch {
+		case in.State == "MASTER" && n.Name != v.from[instance]:
+			clients = p.Clients
+		case in.State != "BACKUP" || p.Result == "":
+		case isOld && !in.Fitness.BadLink():
+			probes = append(probes, fitness.Pending)
+		case !isOld && (p.Result == fitness.Passed || !in.Fitness.BadLink()):
+			probes = append(probes, p.Result)
 		}
 	}
-	return best, scriptless
+	if clients == "" && v.hadClients[service] && st.Time.Sub(v.movedAt) < clientsAppear {
+		return fitness.Pending, scriptless
+	}
+	return serving.Verdict(clients, probes...), scriptless
 }
 
 // await waits for the result, for as long as --timeout allows, or else verifyFor. limited has that timeout.
@@ -125,7 +142,7 @@ func (v *verification) await(ctx, limited context.Context, c *cli.Session, cl *a
 			return ""
 		}
 		if !told && time.Since(began) > slowVerify && len(v.failing) > 0 {
-			console.Say(c.Err, "the VIPs have moved; waiting for test connections to %s\n", strings.Join(v.failing, ", "))
+			console.Say(c.Err, "the VIPs have moved; waiting for clients or test connections to %s\n", strings.Join(v.failing, ", "))
 			told = true
 		}
 		return "test connections through the new owner"
@@ -140,8 +157,8 @@ func (v *verification) await(ctx, limited context.Context, c *cli.Session, cl *a
 func (v *verification) show(w io.Writer, took time.Duration) bool {
 	switch {
 	case len(v.failing) > 0:
-		console.Say(w, "! the VIPs moved, but test connections to %s have not passed again after %.0f s, so clients "+
-			"probably fail; see clusterctl status\n", strings.Join(v.failing, ", "), took.Seconds())
+		console.Say(w, "! the VIPs moved, but clients or test connections to %s have not passed again after "+
+			"%.0f s; see clusterctl status\n", strings.Join(v.failing, ", "), took.Seconds())
 	case len(v.untested) > 0:
 		console.Say(w, "the VIPs moved, but no director can test %s at present\n", strings.Join(v.untested, ", "))
 	}

@@ -18,8 +18,8 @@ var storedPath []byte
 
 func TestStoredPathCountsUntilReboot(t *testing.T) {
 	stored := pathcheck.Memory{Findings: true, Services: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:80")}}
-	stored.Gateways[0] = pathcheck.GatewayMemory{Dev: "eth0", Fault: "mtu", Since: 7, Baseline: pathcheck.Baseline{
-		Gateway: netip.MustParseAddr("192.0.2.1"), Static: true, Answers: true, AnswersAll: true, Size: 1500}}
+	stored.Gateways[0] = pathcheck.GatewayMemory{Dev: "eth0", Fault: "mtu", Since: 7,
+		Gateway: netip.MustParseAddr("192.0.2.1"), Static: true, Answers: true, AnswersAll: true, Size: 1500}
 	for boot, want := range map[string]pathcheck.Memory{supervisor.BootID(): stored, "earlier": {}} {
 		dir, text := t.TempDir(), bytes.Replace(storedPath, []byte("BOOT"), []byte(boot), 1)
 		if err := os.WriteFile(filepath.Join(dir, pathName), text, 0o600); err != nil {

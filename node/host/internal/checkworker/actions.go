@@ -8,6 +8,7 @@ import (
 	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/internal/program/control"
+	"quorate/internal/rules/pathcheck"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/announce"
@@ -132,14 +133,15 @@ func (w *worker) Message(m supervisor.Message) {
 			w.readDrain()
 			w.loop.Step(w.serverOverrides())
 		})
-	case m.Kind == supervisor.KindState && m.Topic == topicGateways:
-		w.loop.Do(func() { w.hearGateways(m.Data) })
+	case m.Kind == supervisor.KindState && m.Topic == pathcheck.Topic:
+		w.loop.Post(pathcheck.Heard{Member: m.Member, Data: m.Data})
 	case m.Kind == supervisor.KindState:
 		w.loop.Post(node.Published{Member: m.Member, Topic: m.Topic, Data: m.Data})
 	case m.Kind == supervisor.KindCaught:
 		w.postRouting(announce.Synced{ID: m.ID})
 	case m.Kind == supervisor.KindMembers:
 		w.loop.Post(node.Members{Self: m.Member, Names: m.Members})
+		w.loop.Do(func() { w.tellMembers(m.Member, m.Members) })
 	case m.Kind == supervisor.KindFlows && m.Flows != nil:
 		w.loop.Post(*m.Flows)
 	case m.Kind == supervisor.KindAsk && len(m.Question.Witness) == 0:
@@ -161,14 +163,16 @@ func (w *worker) Input(v any) {
 		w.loop.Flush()
 	case addrSet:
 		w.vips.here = v
-		w.path.tracker.Held(v.has)
-		w.path.probeAt = 0
+		w.tellHeld()
 		w.loop.StatusChanged()
 		w.vipsChanged()
 	case loop.Hello:
 		w.sync.Greet()
 		w.fitness.sent = nil
 		w.tellFitness()
+		w.tellHeld()
+	case pathcheck.Event:
+		w.stepPath(v)
 	case surveyed:
 		w.fitness.servers = v
 		w.tellFitness()

@@ -1,7 +1,7 @@
 package checkworker
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"net"
 	"net/netip"
@@ -9,170 +9,136 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/rules/fitness"
 	"quorate/internal/rules/pathcheck"
 	"quorate/node"
-	"quorate/node/doctor"
 	"quorate/node/host/clock"
 	"quorate/node/host/examine"
+	"quorate/node/host/internal/checkpoint"
+	"quorate/node/host/internal/gateway"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/query"
 	"quorate/node/host/internal/synprobe"
-	"quorate/vrrp"
 )
 
-const (
-	// examineEvery is the shortest pause between two background runs of doctor's data-path checks, and
-	// examineAgain the pause while there is a finding.
-	examineEvery, examineAgain = 20 * time.Second, 5 * time.Second
-	// examineShare lengthens the pause to this multiple of a run's cost, up to examineAtLeast.
-	// Large firewalls and connection tables are expensive to read.
-	examineShare, examineAtLeast = 100, 5 * time.Minute
-	maxFindings                  = 10
-	// serverFault is the check whose findings are about a real server, and not about this host.
-	serverFault = "unanswered"
-)
-
-// dataPath watches the path of client traffic.
+// dataPath drives a pathcheck.Machine.
 type dataPath struct {
-	devices            map[netip.Addr]string // the interface of each VIP
-	instances          map[netip.Addr]string // of each VIP
-	families           map[bool]bool         // those of the VIPs, by Is6
-	checked            []netip.AddrPort      // see config.Config.CheckedPorts
-	tracker            pathcheck.Tracker
-	reported           []fitness.Probe
-	probing            int // probes in progress
-	probeAt, examineAt time.Duration
-	// reportFrom keeps the findings of a host that is still booting out of the status. They count for its fitness at
-	// once, because it would preempt within seconds.
-	reportFrom time.Duration
-	examining  bool
-	// firewall brings the next run forward, so that a planned move meets no old result. hastenFrom limits how often.
-	firewall   *nft.Changes
-	hastenFrom time.Duration
-	testFrom   time.Duration // see testShare
-	runs       runTimes
-	findings   []node.Condition
-	unserved   []netip.AddrPort // see fitness.Facts.Ports
-	blocks     []doctor.Finding // the findings that make this host unfit
+	machine  *pathcheck.Machine
+	config   *config.Config // as the machine has it
+	wakeAt   time.Duration
+	firewall *nft.Changes
+	examined bool            // the host checks have run
+	asked    int             // the last pathcheck.Asked.ID
+	waiting  map[int]inquiry // by that ID
 }
 
-// runTimes has the durations of the last runs of the host checks.
-type runTimes [3]time.Duration
+// recoverPath loads the previous worker's pathcheck.Memory.
+func (w *worker) recoverPath() {
+	memory, err := checkpoint.RecoverPath(w.cfg.RunDir)
+	if err != nil {
+		w.cfg.Log.Warn("cannot load the routes and services that worked before the checker worker restarted", "error", err)
+	}
+	w.stepPath(memory)
+}
 
-func (r *runTimes) add(took time.Duration) { *r = runTimes{r[1], r[2], took} }
+func (w *worker) configurePath(c *config.Config) {
+	w.path.config = c
+	w.stepPath(pathcheck.Configure{Config: c, Member: w.cfg.Clustered()})
+	w.tellHeld()
+}
 
-// cost returns the shortest. A run that was slow because the host was busy must not suspend the checks for minutes.
-func (r *runTimes) cost() time.Duration { return slices.Min(r[:]) }
+// tellHeld starts the machine, or updates its VIPs. It rests for as long as no cluster worker would read its results.
+func (w *worker) tellHeld() {
+	known := w.vips.here != nil || !w.vips.watched
+	if known && w.loop.Observed() && w.path.config != nil {
+		w.stepPath(pathcheck.Held{VIPs: w.vips.here})
+	}
+}
 
-func (d *dataPath) configure(c *config.Config) {
-	d.devices, d.instances = map[netip.Addr]string{}, map[netip.Addr]string{}
-	d.families, d.checked = map[bool]bool{}, c.CheckedPorts()
-	for _, in := range c.Instances {
-		for _, a := range in.Addresses() {
-			d.families[a.Prefix.Addr().Is6()] = true
-			d.devices[a.Prefix.Addr()] = cmp.Or(a.Dev, in.Interface.V)
-			d.instances[a.Prefix.Addr()] = in.Name
+func (w *worker) tellMembers(self string, names []string) {
+	w.stepPath(pathcheck.Members{Names: slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == self })})
+}
+
+func (w *worker) housekeepPath() {
+	if w.path.firewall.Happened() {
+		w.stepPath(pathcheck.FirewallChanged{})
+	}
+	w.stepPath(pathcheck.Tick{})
+}
+
+func (w *worker) answerTests(q inquiry) {
+	d := &w.path
+	d.asked++
+	d.waiting[d.asked] = q
+	w.stepPath(pathcheck.Asked{ID: d.asked, Tests: q.Tests})
+}
+
+func (w *worker) stepPath(ev pathcheck.Event) {
+	d := &w.path
+	d.machine.Step(clock.Instant(), ev)
+	for _, a := range d.machine.Ready() {
+		w.actPath(a)
+	}
+	if at, wanted := d.machine.Deadline(); wanted && at != d.wakeAt {
+		d.wakeAt = at
+		time.AfterFunc(at-clock.Instant(), func() { w.loop.Post(pathcheck.Tick{}) })
+	}
+}
+
+func (w *worker) actPath(a pathcheck.Action) {
+	ctx, cfg := w.loop.Context(), w.path.config
+	switch a := a.(type) {
+	case pathcheck.SendProbe:
+		go func() { w.loop.Post(sendProbe(cfg, a)) }()
+	case pathcheck.Observe:
+		go func() { w.loop.Post(w.observe(ctx, a)) }()
+	case pathcheck.Watch:
+		go w.watchClients(a)
+	case pathcheck.Examine:
+		go w.examineHost(ctx, cfg, !w.path.examined && w.cfg.Clustered())
+		w.path.examined = true
+	case pathcheck.TestPorts:
+		go func() { w.loop.Post(w.testPorts(ctx, cfg, a)) }()
+	case pathcheck.Answer:
+		go w.path.waiting[a.ID].reply(a.Verdicts, nil)
+		delete(w.path.waiting, a.ID)
+	case pathcheck.Publish:
+		w.Act(node.Publish{Topic: pathcheck.Topic, Data: a.Data})
+	case pathcheck.Remember:
+		if w.cfg.RunDir != "" {
+			w.report.SetError("checkpoint of the data-path checks", checkpoint.SavePath(w.cfg.RunDir, a.Memory))
 		}
-	}
-	if d.reportFrom == 0 {
-		d.reportFrom = clock.Instant() + examineEvery
+	case pathcheck.Changed:
+		w.tellFitness()
+		w.loop.StatusChanged()
 	}
 }
 
-// probeConditions omits the remarks about checked ports, which may well listen on the loopback address only.
-func (d *dataPath) probeConditions() []node.Condition {
-	return slices.DeleteFunc(d.tracker.Conditions(), func(c node.Condition) bool {
-		return c.Remark && slices.ContainsFunc(d.checked, func(t netip.AddrPort) bool { return t.String() == c.Subject })
+func (w *worker) observe(ctx context.Context, a pathcheck.Observe) pathcheck.Observed {
+	o, err := gateway.Observe(ctx, a)
+	if err != nil {
+		w.cfg.Log.Debug("cannot check the gateway", "error", err)
+		return pathcheck.Observed{Observe: a}
+	}
+	return pathcheck.Observed{Observe: a, Observation: &o}
+}
+
+func (w *worker) watchClients(a pathcheck.Watch) {
+	window, err := synprobe.Watch(a)
+	w.loop.Do(func() {
+		w.report.SetError("capture of client packets", err)
+		w.stepPath(pathcheck.Watched{Window: window})
 	})
 }
 
-// watchDataPath starts the probes and checks that are due.
-func (w *worker) watchDataPath() {
-	d, now, cfg := &w.path, clock.Instant(), w.loop.Current()
-	if !w.loop.Observed() {
-		return
-	}
-	if now >= d.probeAt && d.probing == 0 && (w.vips.here != nil || !w.vips.watched) {
-		d.probeAt = now + pathcheck.Round*3/4 // housekeeping may come slightly early
-		for _, p := range d.tracker.Pick(now, w.probeTargets) {
-			d.probing++
-			go w.probePath(cfg, d.devices[p.Target.Addr()], p)
-		}
-		w.reportProbes()
-	}
-	if !d.examines(cfg) {
-		if d.findings = nil; d.blocks != nil || d.unserved != nil {
-			d.blocks, d.unserved = nil, nil
-			w.tellFitness()
-		}
-	} else if !d.examining && d.isDue(now) {
-		d.examining = true
-		go w.examinePath(cfg, d.examineAt == 0 && w.cfg.Clustered())
-	}
-}
-
-// examines reports whether the host checks run, which need to know the ports of the VIPs.
-func (d *dataPath) examines(c *config.Config) bool {
-	return c.Cluster.ChecksPath() && len(c.VirtualServers)+len(c.Cluster.Probes) > 0
-}
-
-func (d *dataPath) isDue(now time.Duration) bool {
-	if now >= d.hastenFrom && d.firewall.Happened() {
-		d.hastenFrom = now + max(examineAgain, examineShare*d.runs.cost())
-		return true
-	}
-	return now >= d.examineAt
-}
-
-// probeTargets yields the services on VIPs that this host does not hold.
-func (w *worker) probeTargets(yield func(target netip.AddrPort, named bool) bool) {
-	remote := func(t netip.AddrPort) bool { return w.path.devices[t.Addr()] != "" && !w.vips.here[t.Addr()] }
-	c := &w.loop.Current().Cluster
-	for _, p := range c.Probes {
-		if remote(p.V) && !yield(p.V, true) {
-			return
-		}
-	}
-	if !c.ChecksPath() || !w.cfg.Clustered() {
-		return
-	}
-	for _, t := range w.path.checked {
-		if remote(t) && !yield(t, false) {
-			return
-		}
-	}
-	for t := range w.machine.Serving {
-		if remote(t) && !yield(t, false) {
-			return
-		}
-	}
-}
-
-func (w *worker) probePath(cfg *config.Config, dev string, p pathcheck.Probe) {
-	r, err := synprobe.Run(dev, p)
+func sendProbe(cfg *config.Config, a pathcheck.SendProbe) pathcheck.Result {
+	r, err := synprobe.Run(a.Dev, a.Probe)
 	if err != nil && !errors.Is(err, synprobe.ErrNoTarget) {
 		r.Unsent = err.Error()
 	}
 	if r.Returned > 0 && isRealServer(cfg) { // the owner has chosen this host
 		r.Accepted, r.Returned = r.Accepted+r.Returned, 0
 	}
-	w.loop.Do(func() {
-		w.path.probing--
-		w.path.tracker.Record(clock.Instant(), r)
-		w.reportProbes()
-	})
-}
-
-// reportProbes sends the status early if a probe has a new result, or has failed again.
-func (w *worker) reportProbes() {
-	now := w.path.tracker.Probes()
-	if !slices.EqualFunc(now, w.path.reported, func(a, b fitness.Probe) bool {
-		return a == b || a.Result == fitness.Passed && b.Result == fitness.Passed
-	}) {
-		w.loop.StatusChanged()
-	}
-	w.path.reported = now
+	return r
 }
 
 // isRealServer reports whether a virtual server has this host among its servers.
@@ -190,62 +156,52 @@ func isRealServer(c *config.Config) bool {
 	})
 }
 
-// unservedPorts returns the ports of vip_probe lines without a listener, unless a notify script may start one.
-func unservedPorts(c *config.Config) (list []netip.AddrPort) {
-	if len(c.Cluster.Probes) == 0 || slices.ContainsFunc(c.Instances, c.NotifiesMaster) {
-		return nil
-	}
-	sockets := examine.Listening()
-	for _, p := range c.Cluster.Probes {
-		if !listens(sockets, p.V) {
-			list = append(list, p.V)
-		}
-	}
-	return list
-}
-
-func (w *worker) examinePath(cfg *config.Config, watchFirewall bool) {
+func (w *worker) examineHost(ctx context.Context, cfg *config.Config, watchFirewall bool) {
 	if watchFirewall {
-		changes := nft.WatchChanges(w.loop.Context())
+		changes := nft.WatchChanges(ctx)
 		w.loop.Do(func() { w.path.firewall = changes })
 	}
-	began := clock.Instant()
-	found, _ := query.Guard(w.cfg.Log, func() ([]doctor.Finding, error) {
-		return examine.DataPath(w.loop.Context(), cfg), nil
+	w.loop.Post(w.hostChecks(ctx, cfg))
+}
+
+// hostChecks runs doctor's data-path checks, and looks for a listener on each port of a vip_probe line.
+func (w *worker) hostChecks(ctx context.Context, cfg *config.Config) pathcheck.Examined {
+	result, _ := query.Guard(w.cfg.Log, func() (e pathcheck.Examined, _ error) {
+		findings, redirected := examine.ClientPath(ctx, cfg)
+		for _, f := range findings {
+			e.Findings = append(e.Findings, pathcheck.Finding{Check: f.Check, Text: f.Found, VIP: f.VIP, Service: f.Service})
+		}
+		if len(cfg.Cluster.Probes) == 0 {
+			return e, nil
+		}
+		sockets := examine.Listening()
+		for _, p := range cfg.Cluster.Probes {
+			if !listens(sockets, p.V) && !slices.Contains(redirected, p.V) {
+				e.Deaf = append(e.Deaf, p.V)
+			}
+		}
+		return e, nil
 	})
-	unserved := unservedPorts(cfg)
-	now, pause := clock.Instant(), examineEvery
-	if len(found)+len(unserved) > 0 {
-		pause = examineAgain
+	return result
+}
+
+func listens(sockets []netip.AddrPort, service netip.AddrPort) bool {
+	return slices.ContainsFunc(sockets, func(l netip.AddrPort) bool {
+		return l.Port() == service.Port() && (l.Addr().IsUnspecified() || l.Addr().Unmap() == service.Addr())
+	})
+}
+
+func (w *worker) testPorts(ctx context.Context, cfg *config.Config, a pathcheck.TestPorts) pathcheck.PortsTested {
+	named, result := *cfg, pathcheck.PortsTested{ID: a.ID}
+	named.VirtualServers, named.Cluster.Probes = nil, nil
+	for _, service := range a.Services {
+		named.Cluster.Probes = append(named.Cluster.Probes, config.Value[netip.AddrPort]{V: service, Set: true})
 	}
-	w.loop.Do(func() {
-		d := &w.path
-		d.examining = false
-		d.runs.add(now - began)
-		d.examineAt = now + min(max(pause, examineShare*d.runs.cost()), examineAtLeast)
-		d.testFrom = began + testShare*d.runs.cost()
-		since := began
-		if len(d.findings) > 0 {
-			since = d.findings[0].SinceAt
+	for _, peer := range a.Peers {
+		if gateway.Reaches(ctx, peer) {
+			result.Reached = append(result.Reached, peer.Gateway)
 		}
-		if len(found) > 0 && now-since < examineEvery { // an automatic failover waits for a confirmation
-			d.examineAt = now + examineAgain
-		}
-		if len(found)+len(d.findings) > 0 {
-			w.loop.StatusChanged()
-		}
-		d.blocks = slices.DeleteFunc(slices.Clone(found), func(f doctor.Finding) bool { return f.Check == serverFault })
-		d.unserved = slices.DeleteFunc(unserved, func(t netip.AddrPort) bool {
-			_, balanced := w.machine.WouldServe(t, 0)
-			return balanced
-		})
-		w.tellFitness()
-		if d.findings = nil; now < d.reportFrom {
-			return
-		}
-		for _, f := range found[:min(len(found), maxFindings)] {
-			d.findings = append(d.findings, node.Condition{Kind: node.EventPathFinding, Case: vrrp.Case(f.Check), Text: f.Found,
-				Todo: "clusterctl doctor shows the fix", SinceAt: since, LastAt: began})
-		}
-	})
+	}
+	result.Examined = w.hostChecks(ctx, &named)
+	return result
 }

@@ -24,17 +24,7 @@ func (w *worker) tellFitness() {
 		return
 	}
 	now := node.Fitness{Report: fitness.Report{Instances: maps.Clone(w.fitness.servers.Instances)}}
-	for _, f := range w.path.blocks {
-		if instance, known := w.path.instances[f.VIP]; known || !f.VIP.IsValid() {
-			now.Update(instance, func(all *fitness.Facts) { all.Host.Add(f.Check) })
-		}
-	}
-	for _, t := range w.path.unserved {
-		if instance, known := w.path.instances[t.Addr()]; known {
-			now.Update(instance, func(all *fitness.Facts) { all.Ports.Add(t.String()) })
-		}
-	}
-	w.gateways.addTo(&now.Report, &w.path)
+	w.path.machine.AddFacts(&now.Report)
 	if w.fitness.sent != nil && reflect.DeepEqual(*w.fitness.sent, now) {
 		return
 	}

@@ -57,8 +57,6 @@ type worker struct {
 	sync       *syncpipe.Manager // nil without a cluster
 	vips       vips
 	path       dataPath
-	gateways   gateways
-	pathMemory pathcheck.Memory // as last saved
 	fitness    fitnessReport
 	bgp        bgp
 	checkpoint node.RememberServices
@@ -82,6 +80,7 @@ type worker struct {
 func newWorker(cfg Config) *worker {
 	cfg.OwnsIPVS, cfg.FreeMemory = true, func() { freeMemory(cfg.GCPercent) }
 	w := &worker{cfg: cfg, machine: node.NewServices(), reached: reach.Board(cfg.RunDir)}
+	w.path = dataPath{machine: pathcheck.New(w.machine), waiting: map[int]inquiry{}}
 	w.loop = loop.New(cfg.Config, w.machine, w)
 	w.report = w.loop.Reporter()
 	return w
@@ -171,10 +170,7 @@ func (w *worker) Configure(c *config.Config) {
 	w.notifiers.Configure(c, w.cfg.Generations != nil, global, c.Global.LVSNotifyFifo)
 	w.prober.sources = probe.NewSources(c)
 	w.watchVIPs(c)
-	w.path.configure(c)
-	if !c.Cluster.ChecksPath() {
-		w.forgetPath()
-	}
+	w.configurePath(c)
 	w.syncSuspended(func(ev node.Event) { w.machine.Step(clock.Instant(), ev) })
 	w.configureBGP(c)
 }
@@ -182,7 +178,7 @@ func (w *worker) Configure(c *config.Config) {
 // Status returns the worker's part of the status.
 func (w *worker) Status() (st supervisor.Status) {
 	st.Services, st.Counts = w.machine.Status(w.vips.here.has)
-	st.Probes = w.path.tracker.Probes()
+	st.Probes = w.path.machine.Probes()
 	if st.BGP = w.machine.Routing(); st.BGP != nil {
 		st.BGP.Sessions = w.bgp.sessions.List() // includes neighbors that the bgp worker has not reported yet
 	}
@@ -191,8 +187,8 @@ func (w *worker) Status() (st supervisor.Status) {
 
 // Conditions returns the machine's conditions.
 func (w *worker) Conditions(now time.Duration) []node.Condition {
-	return slices.Concat(w.machine.Conditions(now), w.vips.missing, w.path.probeConditions(), w.path.findings,
-		w.gateways.conditions(), w.bgp.sessions.Conditions(now))
+	return slices.Concat(w.machine.Conditions(now), w.vips.missing, w.path.machine.Conditions(),
+		w.bgp.sessions.Conditions(now))
 }
 
 // Stopping prepares for the machine's shutdown.
@@ -252,8 +248,7 @@ func (w *worker) Housekeep() {
 	w.syncSuspended(w.loop.Step)
 	w.saveCheckpoint()
 	w.vips.findMissing()
-	w.watchDataPath()
-	w.watchGateways()
+	w.housekeepPath()
 	if w.fitness.sent == nil {
 		w.tellFitness()
 	}

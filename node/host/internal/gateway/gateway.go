@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,104 +14,74 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/internal/rules/pathcheck"
-	"quorate/node/host/internal/synprobe"
+	"quorate/node/host/internal/neighbour"
 )
 
 const (
 	pingTimeout, pingInterval = 800 * time.Millisecond, 50 * time.Millisecond
+	resolveTimeout            = 600 * time.Millisecond
 	smallSize, maxSize        = 84, 65000
 )
 
-// remote returns an address that only a default route leads to. One lookup is cheaper than a dump of a large table.
-// The addresses are reserved for benchmarks (RFC 2544, RFC 5180), and nothing is sent to them.
-func remote(six bool) net.IP {
-	if six {
-		return net.ParseIP("2001:2::1")
+// Observe makes an observation. With an error, nothing is known.
+func Observe(ctx context.Context, l pathcheck.Observe) (o pathcheck.Observation, err error) {
+	if l.Dev != "" {
+		link, err := net.InterfaceByName(l.Dev)
+		if err != nil || link.Flags&net.FlagRunning == 0 {
+			return pathcheck.Observation{Dark: true}, nil //nolint:nilerr // the interface is gone
+		}
 	}
-	return net.IPv4(198, 19, 255, 254)
-}
-
-// Look is one observation to make.
-type Look struct {
-	Six   bool
-	Known pathcheck.Route
-	pathcheck.Plan
-	// Related reports whether clients of a VIP may depend on a route.
-	Related func(pathcheck.Route) bool
-	// Holds reports whether this host has a VIP.
-	Holds func(netip.Addr) bool
-}
-
-// Observe makes the observation. With an error, nothing is known.
-func (l Look) Observe(ctx context.Context) (o pathcheck.Observation, err error) {
-	if l.Known.Dev != "" {
-		link, err := net.InterfaceByName(l.Known.Dev)
-		o.Dark = err != nil || link.Flags&net.FlagRunning == 0
+	route, err := replyRoute(l.VIP, cmp.Or(l.Client, standIn(l.VIP.Is6())))
+	if route == nil {
+		return o, err
 	}
-	routes, err := netlink.RouteGet(remote(l.Six))
-	if isUnrouted(err) {
-		return o, nil
-	} else if err != nil || len(routes) == 0 {
-		return o, errors.Join(errors.New("cannot look up the default route"), err)
-	}
-	link, err := netlink.LinkByIndex(routes[0].LinkIndex)
+	link, err := netlink.LinkByIndex(route.LinkIndex)
 	if err != nil {
 		return o, err
 	}
-	via, _ := netip.AddrFromSlice(routes[0].Gw)
+	via, _ := netip.AddrFromSlice(route.Gw)
 	o.Route = pathcheck.Route{Dev: link.Attrs().Name, Gateway: via.Unmap()}
-	if o.Unrelated = !via.IsValid() || !l.Related(o.Route); o.Unrelated || o.Dark {
+	if !l.Carries(o.Route) {
 		return o, nil
 	}
-	var beside sync.WaitGroup
+	var (
+		beside     sync.WaitGroup
+		entry      neighbour.Entry
+		resolveErr error
+	)
 	if l.Large {
 		beside.Go(func() { // without a result, it counts as not sent
-			size := min(cmp.Or(routes[0].MTU, link.Attrs().MTU), maxSize)
-			if n, err := ping(ctx, o.Route, 1, size); err == nil {
-				o.Size, o.LargePassed = size, n > 0
+			size := min(cmp.Or(route.MTU, link.Attrs().MTU), maxSize)
+			if got, err := ping(ctx, o.Route, 1, size); err == nil {
+				o.Size, o.LargePassed = size, got.replies > 0
 			}
 		})
+		time.Sleep(pingInterval)
 	}
-	if l.Listen {
-		beside.Go(func() { // without a result, the pings decide
-			o.Served, _ = synprobe.Watch{Six: l.Six, For: pingTimeout, Serves: l.Holds,
-				Counts: func(client netip.Addr) bool { return isBeyond(o.Route.Gateway, client) }}.Connects()
-		})
+	if l.Resolve {
+		beside.Go(func() { entry, resolveErr = neighbour.Ask(route.LinkIndex, o.Route.Gateway, resolveTimeout) })
 	}
-	replies, err := ping(ctx, o.Route, l.Pings, smallSize)
+	got, err := ping(ctx, o.Route, l.Pings, smallSize)
 	beside.Wait()
-	o.Pings, o.Replies = l.Pings, replies
-	o.Unresolved = replies == 0 && isUnresolved(routes[0].LinkIndex, o.Route.Gateway)
-	return o, err
+	o.Pings, o.Replies, o.LostFirst, o.Neighbour, o.MAC = l.Pings, got.replies, !got.first, entry.State, entry.MAC
+	return o, errors.Join(err, resolveErr)
 }
 
-func isBeyond(gateway, client netip.Addr) bool {
-	routes, err := netlink.RouteGet(client.AsSlice())
-	return err == nil && len(routes) > 0 && routes[0].Gw.Equal(gateway.AsSlice())
+// Reaches reports whether a neighbour answers every one of a few pings.
+func Reaches(ctx context.Context, peer pathcheck.Route) bool {
+	const count = 5
+	got, err := ping(ctx, peer, count, smallSize)
+	return err == nil && got.replies == count
 }
 
-func isUnresolved(link int, neighbour netip.Addr) bool {
-	list, _ := netlink.NeighList(link, map[bool]int{false: unix.AF_INET, true: unix.AF_INET6}[neighbour.Is6()]) // else it is not known
-	return slices.ContainsFunc(list, func(n netlink.Neigh) bool {
-		return n.IP.Equal(neighbour.AsSlice()) && n.State&(netlink.NUD_INCOMPLETE|netlink.NUD_FAILED) != 0
-	})
-}
-
-// Reaches reports whether a neighbour on an interface answers every one of a few pings.
-func Reaches(ctx context.Context, dev string, neighbour netip.Addr) bool {
-	n, err := ping(ctx, pathcheck.Route{Dev: dev, Gateway: neighbour}, pathcheck.TestPlan.Pings, smallSize)
-	return err == nil && n == pathcheck.TestPlan.Pings
-}
-
-// isUnrouted reports whether a lookup has found no route, or one of the types unreachable, prohibit and blackhole.
-func isUnrouted(err error) bool {
-	var errno unix.Errno
-	return errors.As(err, &errno) &&
-		(errno == unix.ENETUNREACH || errno == unix.EHOSTUNREACH || errno == unix.EACCES || errno == unix.EINVAL)
+// echoes are the replies to some pings.
+type echoes struct {
+	replies int
+	first   bool // the first ping has one
 }
 
 // ping sends packets of a size, which includes the headers.
-func ping(ctx context.Context, r pathcheck.Route, count, size int) (replies int, err error) {
+func ping(ctx context.Context, r pathcheck.Route, count, size int) (got echoes, err error) {
 	to, headers := r.Gateway, 28
 	if to.Is6() {
 		headers = 48
@@ -123,7 +92,7 @@ func ping(ctx context.Context, r pathcheck.Route, count, size int) (replies int,
 	// pro-bing repeats a send for ever if a prohibit route refuses it. Connecting looks up the route, and sends nothing.
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 9)))
 	if err != nil {
-		return 0, err
+		return got, err
 	}
 	_ = conn.Close()
 	p := probing.New(to.String())
@@ -132,17 +101,23 @@ func ping(ctx context.Context, r pathcheck.Route, count, size int) (replies int,
 	p.SetPrivileged(true)
 	p.Size = size - headers
 	p.SetDoNotFragment(true)
+	p.OnRecv = func(reply *probing.Packet) { got.first = got.first || reply.Seq == 0 }
 	began := time.Now()
 	err = p.RunWithContext(ctx)
-	if errors.Is(err, unix.ENOBUFS) { // the interface has dropped the first packet, which IPv6 can report
-		if count == 1 {
-			return 0, nil
-		}
-		return ping(ctx, r, count-1, size)
+	switch {
+	case errors.Is(err, unix.EPERM): // the host's firewall drops its own pings
+		return echoes{}, nil
+	case errors.Is(err, unix.ENOBUFS) && count == 1: // the interface has dropped it, which IPv6 can report
+		return echoes{}, nil
+	case errors.Is(err, unix.ENOBUFS):
+		got, err = ping(ctx, r, count-1, size)
+		return echoes{replies: got.replies}, err
 	}
 	stats := p.Statistics()
-	if stalled := time.Since(began) > pingTimeout*5/4 || stats.PacketsSent < count; stalled && err == nil && stats.PacketsRecv < count {
+	got.replies = stats.PacketsRecv
+	stalled := time.Since(began) > pingTimeout*5/4 || stats.PacketsSent < count
+	if stalled && err == nil && got.replies < count {
 		err = errors.New("this process has stalled, so it may have missed a reply")
 	}
-	return stats.PacketsRecv, err
+	return got, err
 }

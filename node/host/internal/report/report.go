@@ -129,9 +129,13 @@ func (r *Reporter) Conditions() []node.Condition {
 // Track reports the machine's conditions that have ended, and the new ones that the machine has not
 // reported itself.
 func (r *Reporter) Track(now []node.Condition) {
+	// A note about the data path is no event, because it would be taken for the cause of a later one.
+	isNote := func(c node.Condition) bool {
+		return c.Remark && (c.Kind == node.EventPathFinding || c.Kind == node.EventPathProbe && c.Reported)
+	}
 	has := func(list []node.Condition, c node.Condition) bool {
-		return slices.ContainsFunc(list, func(o node.Condition) bool {
-			return o.Kind == c.Kind && o.Subject == c.Subject
+		return isNote(c) || slices.ContainsFunc(list, func(o node.Condition) bool {
+			return o.Kind == c.Kind && o.Subject == c.Subject && !isNote(o)
 		})
 	}
 	for _, c := range now {

@@ -5,7 +5,7 @@
 // balance its own connection straight to a real server. The handshake is never completed, so
 // applications do not see or log the probes.
 //
-// [Watch] only listens, for the handshake of a real client.
+// [Watch] only listens, for the segments of real clients.
 //
 // The two headers are built by hand, because gopacket would enlarge every clusterd process.
 package synprobe

@@ -13,6 +13,7 @@ const (
 	flagFIN, flagSYN, flagRST, flagACK = 0x01, 0x02, 0x04, 0x10
 	ipv4Len, ipv6Len, tcpLen           = 20, 40, 20
 	hopLimit                           = 64
+	probeMSS, probeWindow              = 1220, 0xffff
 )
 
 // segment returns an IP packet with an empty TCP segment.
@@ -20,13 +21,13 @@ func segment(from, to netip.AddrPort, seq uint32, flags byte) []byte {
 	be := binary.BigEndian
 	tcp := make([]byte, tcpLen)
 	if flags == flagSYN {
-		tcp = be.AppendUint16(append(tcp, 2, 4), 1220) // some firewalls drop a SYN without an MSS option
+		tcp = be.AppendUint16(append(tcp, 2, 4), probeMSS) // some firewalls drop a SYN without an MSS option
 	}
 	be.PutUint16(tcp, from.Port())
 	be.PutUint16(tcp[2:], to.Port())
 	be.PutUint32(tcp[4:], seq)
 	tcp[12], tcp[13] = byte(len(tcp)/4)<<4, flags
-	be.PutUint16(tcp[14:], 0xffff) // window
+	be.PutUint16(tcp[14:], probeWindow)
 	addrs, size := slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice()), byte(len(tcp))
 	be.PutUint16(tcp[16:], checksum(slices.Concat(addrs, []byte{0, unix.IPPROTO_TCP, 0, size}, tcp)))
 	if to.Addr().Is6() {
@@ -35,6 +36,13 @@ func segment(from, to netip.AddrPort, seq uint32, flags byte) []byte {
 	ip := slices.Concat([]byte{0x45, 0, 0, ipv4Len + size, 0, 0, 0x40, 0, hopLimit, unix.IPPROTO_TCP, 0, 0}, addrs)
 	be.PutUint16(ip[10:], checksum(ip))
 	return append(ip, tcp...)
+}
+
+// isProbe reports whether a TCP header is that of a probe's SYN. Real clients send more options.
+func isProbe(tcp []byte) bool {
+	be := binary.BigEndian
+	onlyMSS := len(tcp) == tcpLen+4 && be.Uint16(tcp[tcpLen+2:]) == probeMSS
+	return onlyMSS && tcp[13] == flagSYN && be.Uint16(tcp[14:]) == probeWindow
 }
 
 // checksum is the Internet checksum (RFC 1071) of an even number of bytes.

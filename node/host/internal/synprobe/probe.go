@@ -14,25 +14,33 @@ import (
 
 	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/frame"
+	"quorate/node/host/internal/neighbour"
 )
 
 const (
-	replyTimeout   = time.Second
-	resolveTimeout = 300 * time.Millisecond
+	replyTimeout = time.Second
+	// resolveTimeout includes the kernel's second request.
+	resolveTimeout = 1300 * time.Millisecond
 )
 
 // ErrNoTarget means that there is nothing to probe, for a reason that the status reports anyway: the interface is
-// down, no host has the VIP, or this one does.
-var ErrNoTarget = errors.New("no other host answers for the VIP")
+// down, or this host has the VIP.
+var ErrNoTarget = errors.New("no other host can have the VIP")
+
+var errUnresolved = errors.New("no host answers for the VIP")
 
 // Run sends a probe on the named interface. With an error, the result counts nothing as sent.
 func Run(dev string, p pathcheck.Probe) (pathcheck.Result, error) {
 	r, seq, vip := pathcheck.Result{Target: p.Target}, rand.Uint32(), p.Target.Addr()
 	link, err := netlink.LinkByName(dev)
-	if err != nil || link.Attrs().RawFlags&unix.IFF_RUNNING == 0 {
+	if err != nil || link.Attrs().RawFlags&(unix.IFF_RUNNING|unix.IFF_NOARP) != unix.IFF_RUNNING {
 		return r, errors.Join(ErrNoTarget, err)
 	}
 	source, owner, err := locate(link.Attrs().Index, vip)
+	if errors.Is(err, errUnresolved) {
+		r.Sent, r.Unresolved = p.Count, true
+		return r, nil
+	}
 	if err != nil {
 		return r, err
 	}
@@ -119,7 +127,7 @@ func reservePort(six bool) (port uint16, release func(), err error) {
 }
 
 // locate returns this host's source address for a VIP, and the link-layer address of the VIP or of the
-// gateway that leads to it. It uses the kernel's neighbour cache, which follows announcements as a client's does.
+// gateway that leads to it. A VIP on the link must answer anew, because the cache can outlast its owner.
 func locate(index int, vip netip.Addr) (source netip.Addr, owner *unix.SockaddrLinklayer, err error) {
 	routes, err := netlink.RouteGetWithOptions(vip.AsSlice(), &netlink.RouteGetOptions{OifIndex: index})
 	if err != nil {
@@ -131,29 +139,23 @@ func locate(index int, vip netip.Addr) (source netip.Addr, owner *unix.SockaddrL
 	case routes[0].Src == nil:
 		return source, nil, errors.New("this host has no source address for reaching the VIP")
 	}
-	hop, unresolved := vip, ErrNoTarget
+	hop, unresolved := vip, errUnresolved
 	if via, is := netip.AddrFromSlice(routes[0].Gw); is {
 		hop, unresolved = via.Unmap(), fmt.Errorf("the MAC address of the gateway %v cannot be resolved", via.Unmap())
 	}
 	source, _ = netip.AddrFromSlice(routes[0].Src)
-	family, proto := unix.AF_INET, uint16(unix.ETH_P_IP)
-	if vip.Is6() {
-		family, proto = unix.AF_INET6, unix.ETH_P_IPV6
-	}
-	// NTF_USE starts address resolution, or revalidates a stale entry.
-	if err := netlink.NeighSet(&netlink.Neigh{LinkIndex: index, Family: family, IP: hop.AsSlice(),
-		Flags: unix.NTF_USE}); err != nil {
+	entry, err := neighbour.Ask(index, hop, resolveTimeout)
+	if err != nil {
 		return source, nil, err
 	}
-	for end := time.Now().Add(resolveTimeout); time.Now().Before(end); time.Sleep(resolveTimeout / 3) {
-		list, _ := netlink.NeighList(index, family) // an interrupted dump is retried
-		for _, n := range list {
-			if n.IP.Equal(hop.AsSlice()) && len(n.HardwareAddr) == 6 {
-				owner = &unix.SockaddrLinklayer{Protocol: frame.Htons(proto), Ifindex: index, Halen: 6}
-				copy(owner.Addr[:], n.HardwareAddr)
-				return source.Unmap(), owner, nil
-			}
-		}
+	cachedGateway := hop != vip && entry.MAC != [6]byte{}
+	if entry.State == pathcheck.Absent && !cachedGateway {
+		return source, nil, unresolved
 	}
-	return source, nil, unresolved
+	owner = &unix.SockaddrLinklayer{Protocol: frame.Htons(unix.ETH_P_IP), Ifindex: index, Halen: 6}
+	if vip.Is6() {
+		owner.Protocol = frame.Htons(unix.ETH_P_IPV6)
+	}
+	copy(owner.Addr[:], entry.MAC[:])
+	return source.Unmap(), owner, nil
 }

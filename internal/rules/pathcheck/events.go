@@ -1,0 +1,163 @@
+package pathcheck
+
+import (
+	"net/netip"
+	"time"
+
+	"quorate/config"
+	"quorate/internal/rules/clients"
+	"quorate/internal/rules/fitness"
+)
+
+// Balancer is what the machine asks of node.Services.
+type Balancer interface {
+	Serving(yield func(netip.AddrPort) bool)
+	WouldServe(service netip.AddrPort, since time.Duration) (_ fitness.Verdict, balanced bool)
+}
+
+// Event is an input of the Machine. Result and Memory are events too.
+type Event interface{ event() }
+
+// Tick lets time pass.
+type Tick struct{}
+
+// Configure replaces the configuration.
+type Configure struct {
+	Config *config.Config
+	Member bool // of a cluster
+}
+
+// Held has the addresses that this host has. Nothing is checked before the first one.
+type Held struct{ VIPs map[netip.Addr]bool }
+
+// Members names the other directors.
+type Members struct{ Names []string }
+
+// Heard is another director's Publish.
+type Heard struct {
+	Member string
+	Data   []byte
+}
+
+// FirewallChanged says that the host's nftables rules have changed.
+type FirewallChanged struct{}
+
+// Observed answers an Observe. Observation is nil after an error.
+type Observed struct {
+	Observe     Observe
+	Observation *Observation
+}
+
+// Watched answers a Watch. After an error, the window is empty and incomplete.
+type Watched struct{ clients.Window }
+
+// Finding is a result of doctor's checks that means lost client traffic.
+type Finding struct {
+	Check, Text string
+	VIP         netip.Addr     // zero if it concerns all
+	Service     netip.AddrPort // zero unless it concerns a TCP service
+}
+
+// Examined answers an Examine.
+type Examined struct {
+	Findings []Finding
+	// Deaf are the ports of vip_probe lines on which no program listens, and which no rule redirects.
+	Deaf []netip.AddrPort
+}
+
+// Asked has tests of package heal. An Answer with the same ID follows.
+type Asked struct {
+	ID    int
+	Tests []fitness.Test
+}
+
+// PortsTested answers a TestPorts.
+type PortsTested struct {
+	ID int
+	Examined
+	Reached []netip.Addr
+}
+
+func (Tick) event()            {}
+func (Configure) event()       {}
+func (Held) event()            {}
+func (Members) event()         {}
+func (Heard) event()           {}
+func (FirewallChanged) event() {}
+func (Observed) event()        {}
+func (Watched) event()         {}
+func (Examined) event()        {}
+func (Asked) event()           {}
+func (PortsTested) event()     {}
+func (Result) event()          {}
+func (Memory) event()          {}
+
+// Action is an output of the Machine.
+type Action interface{ action() }
+
+// SendProbe is answered with a Result.
+type SendProbe struct {
+	Probe
+	Dev string
+}
+
+// Observe looks up the route from a VIP to a client, and tests its gateway.
+type Observe struct {
+	Plan
+	VIP    netip.Addr
+	Client netip.Addr // zero: any address that only a default route leads to
+	Dev    string     // of the known route, or ""
+	// Carries reports whether the gateway of a route is to be tested. Any goroutine may call it.
+	Carries func(Route) bool
+
+	began   time.Duration
+	epoch   int // see Machine.epoch
+	inquiry int // the ID of the Asked that it serves, or 0
+	target  target
+}
+
+// Watch captures the TCP headers towards some VIPs.
+type Watch struct {
+	VIPs []netip.Addr
+	For  time.Duration
+	// Thin is the binary logarithm of the sampling rate: with 3, one connection in eight is captured.
+	Thin uint8
+}
+
+// Examine runs the host checks.
+type Examine struct{}
+
+// TestPorts runs the host checks as if vip_probe lines named some services, and pings some neighbours.
+type TestPorts struct {
+	ID       int
+	Services []netip.AddrPort
+	Peers    []Route // each must answer every ping
+}
+
+// Answer has one verdict for each test of an Asked.
+type Answer struct {
+	ID       int
+	Verdicts []fitness.Verdict
+}
+
+// Topic is that of Publish.
+const Topic = "clients"
+
+// Publish sends data to the other directors. It has client addresses, and must not be stored.
+type Publish struct{ Data []byte }
+
+// Remember saves a Memory for the next process.
+type Remember struct{ Memory }
+
+// Changed says that Conditions, Probes or AddFacts have a new result.
+type Changed struct{}
+
+func (SendProbe) action() {}
+func (Observe) action()   {}
+func (Watch) action()     {}
+func (Examine) action()   {}
+func (TestPorts) action() {}
+func (Answer) action()    {}
+func (Publish) action()   {}
+func (Remember) action()  {}
+func (Changed) action()   {}

@@ -1,0 +1,102 @@
+package gateway
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// standIn returns an address that normally only a default route leads to. One lookup is cheaper than a dump of a
+// large table. Nothing is sent there. A reserved address would not do, because hosts have blackhole routes for those.
+func standIn(six bool) netip.Addr {
+	if six {
+		return netip.MustParseAddr("2c0f:ffff:ffff::1")
+	}
+	return netip.AddrFrom4([4]byte{223, 255, 253, 254})
+}
+
+// replyRoute returns the route of a packet from a VIP to a client, or nil if there is none.
+func replyRoute(vip, client netip.Addr) (*netlink.Route, error) {
+	routes, err := netlink.RouteGetWithOptions(client.AsSlice(), &netlink.RouteGetOptions{SrcAddr: vip.AsSlice()})
+	if isUnrouted(err) && vip.Is4() && !isLocal(vip) { // IPv4 accepts only a local source
+		return backupRoute(vip, client)
+	}
+	return firstRoute(routes, err)
+}
+
+func firstRoute(routes []netlink.Route, err error) (*netlink.Route, error) {
+	switch {
+	case isUnrouted(err):
+		return nil, nil
+	case err != nil || len(routes) == 0:
+		return nil, errors.Join(errors.New("cannot look up the route to the clients"), err)
+	}
+	return &routes[0], nil
+}
+
+func isLocal(a netip.Addr) bool {
+	routes, err := netlink.RouteGet(a.AsSlice())
+	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
+}
+
+// backupRoute does what the kernel would do if this host had the VIP. It follows the rules that select by the
+// source alone, up to the main table.
+func backupRoute(vip, client netip.Addr) (*netlink.Route, error) {
+	rules, err := netlink.RuleList(unix.AF_INET)
+	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // a kernel without policy routing
+		return nil, err
+	}
+	for _, r := range rules {
+		plain := r.Dst == nil && r.Mark == 0 && r.IifName == "" && r.OifName == "" && !r.Invert && r.SuppressPrefixlen < 0
+		if plain && r.Table == unix.RT_TABLE_MAIN {
+			break
+		}
+		if !plain || r.Src == nil || !r.Src.Contains(vip.AsSlice()) {
+			continue
+		}
+		table, err := netlink.RouteListFiltered(unix.AF_INET, &netlink.Route{Table: r.Table}, netlink.RT_FILTER_TABLE)
+		if err != nil {
+			return nil, err
+		}
+		if best := longestMatch(table, client.AsSlice()); best != nil && best.Type != unix.RTN_THROW {
+			return usable(best), nil
+		}
+	}
+	return firstRoute(netlink.RouteGet(client.AsSlice()))
+}
+
+func longestMatch(table []netlink.Route, to net.IP) *netlink.Route {
+	table = slices.DeleteFunc(table, func(r netlink.Route) bool { return r.Dst != nil && !r.Dst.Contains(to) })
+	length := func(r netlink.Route) (ones int) {
+		if r.Dst != nil {
+			ones, _ = r.Dst.Mask.Size()
+		}
+		return ones
+	}
+	if len(table) == 0 {
+		return nil
+	}
+	return new(slices.MaxFunc(table, func(a, b netlink.Route) int { return length(a) - length(b) })) // the lowest metric is first
+}
+
+// usable returns a unicast route with one next hop, or nil.
+func usable(r *netlink.Route) *netlink.Route {
+	if r.Type != unix.RTN_UNICAST {
+		return nil
+	}
+	if len(r.MultiPath) > 0 {
+		r.LinkIndex, r.Gw = r.MultiPath[0].LinkIndex, r.MultiPath[0].Gw
+	}
+	return r
+}
+
+// isUnrouted reports whether a lookup has found no route, or one of the types unreachable, prohibit and blackhole.
+func isUnrouted(err error) bool {
+	var errno unix.Errno
+	return errors.As(err, &errno) &&
+		slices.Contains([]unix.Errno{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL}, errno)
+}
