@@ -21,6 +21,8 @@ type graySite struct {
 	*twoArmed
 	directors []string
 	lvs       bool
+	host      ordinaryHost
+	alerts    *inbox
 }
 
 // grayPage is larger than a packet.
@@ -124,8 +126,10 @@ func (s *graySite) startHealing(lines string) {
 }
 
 // fetch gets the page as the remote client, without time for a repeated SYN.
-func (s *graySite) fetch() error {
-	ctx, cancel := context.WithTimeout(s.ctx, 900*time.Millisecond)
+func (s *graySite) fetch() error { return s.fetchWithin(s.ctx, 900*time.Millisecond) }
+
+func (s *graySite) fetchWithin(ctx context.Context, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+vip.String(), nil)
 	s.check(err)

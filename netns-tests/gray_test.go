@@ -190,7 +190,7 @@ func TestBlockedProbesMoveNothing(t *testing.T) {
 	s.sh("gw", "nft 'table inet quiet { chain in { type filter hook input priority 0; ip saddr 192.168.2.210 drop; }; }'")
 	s.staysServed(time.Minute)
 	s.owned(time.Second, "d1", vip, pair...)
-	s.prints("d2", "status", 0, "DEGRADED", "all test connections", "clients do connect through the owner", "!automatic")
+	s.prints("d2", "status", 0, "HEALTHY", "its clients are served", "clients do connect through the owner", "!automatic")
 }
 
 // No planned move goes to the director that has just failed clients, or to one without the service.
@@ -217,25 +217,24 @@ func TestPlannedMovesAvoidFailedOwner(t *testing.T) {
 func TestSharedFaultOutlastsUpgrade(t *testing.T) {
 	t.Parallel()
 	s := newGraySite(newWorld(t), false, pair...)
+	s.keepFetching()
 	s.startHealing(healOn)
 	for _, d := range pair {
 		lostRoute.set(s, d, true)
 	}
-	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1, d2: "+lostRoute.named)
+	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1: "+lostRoute.named, "d2: "+lostRoute.named)
 	for _, d := range pair {
 		s.check(s.director(d).Upgrade(s.ctx))
 	}
 	if r := s.tryCtl("d2", "wait", "--for=healthy", "--timeout", "6s"); r.code == 0 {
 		t.Errorf("the upgrade looks like a repair: %v", r)
 	}
-	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1, d2: "+lostRoute.named, "set path_checks off")
+	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1: "+lostRoute.named)
 	s.ctl("d1", "push", s.write("gray.conf", s.conf+"cluster {\n path_checks off\n"+healOn+"}\n"), "--watch", "0")
-	s.ctl("d1", "rollback", "--yes")
-	s.check(s.director("d1").Upgrade(s.ctx))
-	s.steady(8*time.Second, "d1", vip, pair...) // long enough for a new finding
 	s.comesToPrint(10*time.Second, "d2", "status", "HEALTHY")
-	lostRoute.set(s, "d1", false) // without scripts, a route that only the owner has had counts for the backup too
-	s.comesToPrint(20*time.Second, "d1", "status", "DEGRADED", "d2: there is no default route")
+	s.ctl("d1", "rollback", "--yes")
+	s.comesToPrint(20*time.Second, "d2", "status", "CRITICAL", "d1: there is no route to the clients")
+	s.owned(time.Second, "d1", vip, pair...)
 }
 
 // upgradeWithoutMemory is like an upgrade from a release that does not save what has worked.
@@ -244,25 +243,29 @@ func (s *graySite) upgradeWithoutMemory(d string) {
 	s.check(s.director(d).Upgrade(s.ctx))
 }
 
-// An upgraded director may not know what has worked on its host. The other director does.
+// An upgraded director may not know what has worked on its host. The other director knows the clients.
 func TestFaultsOutlastUpgrade(t *testing.T) {
 	t.Parallel()
 	s := newGraySite(newWorld(t), false, pair...)
+	s.keepFetching()
 	s.form(pair...)
 	s.ctl("d1", "push", s.write("gray.conf", s.conf), "--watch", "0")
 	s.servedWithin(20*time.Second, time.Now())
 	s.prints("d1", "doctor", 1, "add to the cluster block: vip_probe 192.168.2.240 80")
 	for _, f := range []grayFault{silentGateway, wrongMTU} {
+		s.staysServed(3 * time.Second)
 		f.set(s, "d1", true)
-		s.upgradeWithoutMemory("d1")
-		s.comesToPrint(f.limit+10*time.Second, "d2", "status", "CRITICAL", f.named, "clusterctl failover VI_1 --to d2")
+		s.comesToPrint(f.limit, "d2", "status", "CRITICAL", f.named, "clusterctl failover VI_1 --to d2")
 		s.ctl("d2", "drain", "d1", "--yes")
 		s.ctl("d2", "undrain", "d1")
-		s.upgradeWithoutMemory("d1")
-		s.steady(10*time.Second, "d2", vip, pair...) // it does not preempt before it has found the fault again
+		s.check(s.director("d1").Upgrade(s.ctx))
+		s.steady(10*time.Second, "d2", vip, pair...)
 		f.set(s, "d1", false)
 		s.owned(15*time.Second, "d1", vip, pair...)
 	}
+	wrongMTU.set(s, "d1", true)
+	s.upgradeWithoutMemory("d1")
+	s.comesToPrint(wrongMTU.limit, "d2", "status", "CRITICAL", "that used to be served")
 }
 
 // The director with the higher priority has no program on the probed port, and no tracker that would notice.
@@ -279,7 +282,7 @@ func TestNoPreemptionWithoutListener(t *testing.T) {
 	s.owned(15*time.Second, "d1", vip, pair...)
 }
 
-// The director with the higher priority has had no default route since it booted. Only the other one knows that route.
+// The director with the higher priority has had no default route since it booted. Only its clients show that.
 func TestRouteMissingSinceBoot(t *testing.T) {
 	t.Parallel()
 	s := newGraySite(newWorld(t), false, pair...)
@@ -287,10 +290,10 @@ func TestRouteMissingSinceBoot(t *testing.T) {
 	s.form(pair...)
 	s.ctl("d1", "push", s.write("gray.conf", s.conf+"cluster {\n heal on\n}\n"), "--watch", "0")
 	s.servedWithin(20*time.Second, time.Now())
-	s.comesToPrint(10*time.Second, "d2", "status", "DEGRADED", "d1: there is no default route, although another director has one")
+	s.comesToPrint(10*time.Second, "d2", "status", "DEGRADED", "d1: there is no route to the clients")
 	s.check(s.director("d1").Upgrade(s.ctx))
 	s.steady(10*time.Second, "d2", vip, pair...)
-	s.comesToPrint(20*time.Second, "d2", "status", "d1: there is no default route")
+	s.comesToPrint(20*time.Second, "d2", "status", "d1: there is no route to the clients")
 	s.runPrinted("d1", "ip route add")
 	s.comesToPrint(10*time.Second, "d2", "status", "!on d1: ip route add")
 }

@@ -63,7 +63,9 @@ var seconds = map[string]time.Duration{
 	"TestPlannedMovesAvoidFailedOwner": 110, "TestFaultsOutlastUpgrade": 80, "TestNoPreemptionWithoutListener": 55,
 	"TestHealingReturnsVIP": 100, "TestDeliveryIsRepaired": 80, "TestFirewallOnBackup": 100,
 	"TestMisdeliveredVIP":               60,
-	"TestGrayFailures/lvs-2-forwarding": 50,
+	"TestGrayFailures/lvs-2-forwarding": 50, "TestFailedClientsAreCritical": 40,
+	"TestOrdinaryHosts/static-route-harmless": 130, "TestOrdinaryHosts/container-arp": 80, "TestOrdinaryHosts/ufw-allow-list": 60,
+	"TestOrdinaryHosts/firewalld-firewall": 55, "TestOrdinaryHosts/policy-routing-route": 45, "TestOrdinaryHosts/no-pings-mtu": 45,
 	"TestManual/docs-directors.md-pair": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
 	"TestCombinations/pair-lvs-dual-raft": 75,
