@@ -26,6 +26,9 @@ func (s *Status) checkCandidate(l VIPLine, c claim, cs []claim) {
 		p := s.note(Critical, problem.OwnerCheck, l.Instance, fmt.Sprintf("%s: a check fails on the owner %s, so "+
 			"clients are probably not served: %s. The VIP stays there because %s", l.Instance, c.node, c.in.Lowered, stays), "")
 		s.blame(p.of(c.node), c, cs)
+		if !forecast.Yields(c.in) {
+			return
+		}
 		line := successorsOf(c, cs)
 		drained := slices.IndexFunc(line, func(o forecast.Successor) bool {
 			return o.Bar == forecast.Drained && o.Instance(l.Instance).State == "BACKUP" && o.Fitness.Verdict != fitness.Unfit &&

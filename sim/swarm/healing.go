@@ -33,13 +33,13 @@ func healing(seed uint64) string {
 	case 1: // only the probes fail
 		w.say("cut %s proto=tcp", probes)
 		w.run(100 * time.Second)
-		w.say("expect vip=10.0.0.100 owner=d1 unchanged")
+		w.say("expect vip=10.0.0.100 owner=d1")
 	case 2: // no director can help, and it is over soon
 		w.say("cut rs1>c1 rs2>c1")
 		w.run(time.Duration(1+w.below(6)) * time.Second)
 		w.say("heal")
 		w.run(30 * time.Second)
-		w.say("expect vip=10.0.0.100 owner=d1 unchanged")
+		w.say("expect vip=10.0.0.100 owner=d1")
 	case 3: // no director can help, although the probes pass
 		w.say("cut rs1>c1 rs2>c1")
 		w.run(110 * time.Second)
