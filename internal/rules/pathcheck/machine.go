@@ -113,11 +113,15 @@ func (m *Machine) Deadline() (at time.Duration, wanted bool) {
 func (m *Machine) do(a Action) { m.actions = append(m.actions, a) }
 
 func (m *Machine) configure(ev Configure) {
+	was := m.site
 	m.site = new(siteOf(ev.Config, ev.Member))
 	m.host.configure(m.now)
 	// Clients of a service that the file has dropped go on trying for a while.
 	kept := m.namedServices()
 	m.observer.Forget(func(service netip.AddrPort) bool { return !kept[service] })
+	for _, n := range m.peers.current(m.now) { // a notice can precede the configuration that has its VIPs
+		m.learn(n.Served, func(c clients.Client) bool { return !was.hasVIP(c.Service.Addr()) })
+	}
 	m.watch.failures, m.watch.uneasy = nil, nil
 	for f := range family(len(m.routes)) {
 		r := &m.routes[f]
@@ -140,7 +144,7 @@ func (m *Machine) configure(ev Configure) {
 func (m *Machine) hold(vips map[netip.Addr]bool) {
 	held, first := map[netip.Addr]bool{}, m.held == nil
 	for a, here := range vips {
-		if _, isVIP := m.site.vips[a]; here && isVIP {
+		if here && m.site.hasVIP(a) {
 			held[a] = true
 		}
 	}

@@ -117,10 +117,7 @@ func (m *Machine) hear(ev Heard) {
 	if n.Asks != 0 && n.Asks != was.Asks {
 		p.dueAt = m.now
 	}
-	m.observer.Learn(m.now, slices.DeleteFunc(slices.Clone(n.Served), func(c clients.Client) bool {
-		_, isVIP := m.site.vips[c.Service.Addr()]
-		return !isVIP || !c.Addr.IsValid() || m.held[c.Service.Addr()] && slices.Contains(was.Served, c)
-	}))
+	m.learn(n.Served, func(c clients.Client) bool { return !m.held[c.Service.Addr()] || !slices.Contains(was.Served, c) })
 	m.tracker.Outdate(func(t netip.AddrPort) bool {
 		owns := slices.Contains(n.Holds, t.Addr())
 		moved := !slices.Contains(was.Holds, t.Addr()) && was.at != 0
@@ -128,6 +125,13 @@ func (m *Machine) hear(ev Heard) {
 		return owns && (moved || repaired)
 	})
 	m.updateSuspects()
+}
+
+// learn takes some of the clients that another director has served.
+func (m *Machine) learn(served []clients.Client, isNews func(clients.Client) bool) {
+	m.observer.Learn(m.now, slices.DeleteFunc(slices.Clone(served), func(c clients.Client) bool {
+		return !m.site.hasVIP(c.Service.Addr()) || !c.Addr.IsValid() || !isNews(c)
+	}))
 }
 
 func (m *Machine) updateSuspects() {

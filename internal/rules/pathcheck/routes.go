@@ -64,8 +64,7 @@ func (m *Machine) observe(f family, plan Plan, inquiry int) {
 func (m *Machine) retarget(f family) {
 	r := &m.routes[f]
 	fits := func(c clients.Client) bool {
-		_, isVIP := m.site.vips[c.Service.Addr()]
-		return isVIP && c.Routed && c.Addr.IsValid() && familyOf(c.Addr) == f
+		return m.site.hasVIP(c.Service.Addr()) && c.Routed && c.Addr.IsValid() && familyOf(c.Addr) == f
 	}
 	if !fits(r.target.Client) {
 		r.target = target{}

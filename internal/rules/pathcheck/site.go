@@ -69,6 +69,11 @@ func siteOf(c *config.Config, member bool) site {
 	return s
 }
 
+func (s *site) hasVIP(a netip.Addr) bool {
+	_, is := s.vips[a]
+	return is
+}
+
 func (s *site) examines() bool { return s.checks && s.hasPorts }
 
 func (s *site) watchesGateway(f family) bool { return s.checks && s.member && len(s.sorted[f]) > 0 }
@@ -82,7 +87,6 @@ func (s *site) on(f family, dev string) []netip.Addr {
 
 // carries reports whether the replies of some VIP can take a route.
 func (s *site) carries(r Route) bool {
-	_, viaVIP := s.vips[r.Gateway]
 	isOn := func(a netip.Addr) bool { return s.vips[a].dev == r.Dev }
-	return r.Gateway.IsValid() && !viaVIP && slices.ContainsFunc(s.sorted[familyOf(r.Gateway)], isOn)
+	return r.Gateway.IsValid() && !s.hasVIP(r.Gateway) && slices.ContainsFunc(s.sorted[familyOf(r.Gateway)], isOn)
 }
