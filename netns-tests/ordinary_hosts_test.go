@@ -27,6 +27,10 @@ type harmlessChange struct {
 	make func(s *graySite)
 }
 
+// promptly begins a command that reloads a firewall. A reload drops all packets meanwhile, so it is harmless only if it
+// does not wait for the CPU behind other tests.
+const promptly = "nice -n -15 "
+
 const gatewayRoute = "default via 192.168.2.1"
 
 // privateEtc gives a director its own copy of some directories.
@@ -48,7 +52,7 @@ func startFirewalld(s *graySite, d string) {
 	s.start(d, bus, "--system", "--nofork", "--nopidfile")
 	s.sh(d, "until [ -S /run/dbus/system_bus_socket ]; do sleep 0.1; done")
 	firewalld, _ := testenv.Find("firewalld")
-	s.start(d, firewalld, "--nofork", "--nopid")
+	s.start(d, "/bin/sh", "-c", "exec "+promptly+firewalld+" --nofork --nopid")
 	s.sh(d, "for try in $(seq 120); do firewall-cmd --state && exit; sleep 1; done; exit 1")
 }
 
@@ -143,7 +147,7 @@ var ordinaryHosts = []ordinaryHost{
 			s.sh(d, "ufw allow 80/tcp && ufw --force enable"+either(s.lvs, " && ufw default allow routed && "+
 				"sysctl -w net.ipv4.vs.conntrack=1", ""))
 		},
-		changes: []harmlessChange{onEach("a reload", "ufw reload")},
+		changes: []harmlessChange{onEach("a reload", promptly+"ufw reload")},
 		faults:  []grayFault{command(onlyPeers, "ufw delete allow 80/tcp", "ufw allow 80/tcp")}},
 	{name: "container", setUp: publishContainer,
 		changes: []harmlessChange{{"ufw on the owner", func(s *graySite) { s.sh("d1", "ufw --force enable") }}},
