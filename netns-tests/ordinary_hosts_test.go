@@ -3,6 +3,7 @@ package netnstests
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"time"
 
 	"quorate/internal/harness/testenv"
@@ -91,6 +92,15 @@ func onEach(name, script string) harmlessChange {
 	}}
 }
 
+// reload leaves out the guests, in which a firewall's reload is an outage of many seconds.
+func reload(command string) harmlessChange {
+	return harmlessChange{"a reload", func(s *graySite) {
+		if !s.lvs {
+			onEach("", promptly+command).make(s)
+		}
+	}}
+}
+
 // filterPings has the router drop the echo requests that match some options of iptables.
 func (s *graySite) filterPings(match string) {
 	s.sh("gw", "iptables -F INPUT && iptables -A INPUT -p icmp --icmp-type echo-request "+match+" -j DROP")
@@ -114,6 +124,20 @@ var (
 			s.onPort(d, on, "arp saddr ip 192.168.2.240")
 			s.sh("gw", "ip neighbour flush to 192.168.2.240")
 		}}
+	// Only the owner's replies meet the rule, so a backup must not take its own route for proof of a repair.
+	blackholeRule = command(grayFault{name: "rule", limit: 10 * time.Second, named: "another route or a policy rule"},
+		"ip rule add from 192.168.2.240 to 203.0.113.0/24 blackhole priority 9", "ip rule del priority 9")
+	// The kernel still completes handshakes, and acknowledges requests.
+	hungServer = grayFault{name: "hung", limit: time.Minute, named: failedClients, hidden: true,
+		set: func(s *graySite, d string, on bool) {
+			list, err := s.lab.Host(d).Processes()
+			s.check(err)
+			for _, p := range list {
+				if strings.Contains(strings.Join(p.Args, " "), "nginx") {
+					s.check(syscall.Kill(p.PID, map[bool]syscall.Signal{true: syscall.SIGSTOP, false: syscall.SIGCONT}[on]))
+				}
+			}
+		}}
 	ordinaryFaults = []grayFault{lostRoute, silentGateway, wrongMTU, lossyPort, closedPort, onlyPeers, unresolvedVIP}
 
 	ordinaryChanges = []harmlessChange{
@@ -122,6 +146,13 @@ var (
 			s.sh("client", "ip address add 203.0.113.66/24 dev eth0")
 			onEach("", early+"-s 203.0.113.66 -j DROP").make(s)
 			s.start("client", "/bin/sh", "-c", "while :; do curl -sm 4 --interface 203.0.113.66 http://192.168.2.240; done")
+		}},
+		{"a ban of a client that was served", func(s *graySite) {
+			s.sh("client", "ip address add 203.0.113.77/24 dev eth0")
+			s.start("client", "/bin/sh", "-c", "while sleep 0.3; do curl -so /dev/null -m 2 --interface 203.0.113.77 http://192.168.2.240; done")
+			time.Sleep(12 * time.Second) // for a window
+			s.sh("d1", early+"-s 203.0.113.77 -j DROP")
+			time.Sleep(12 * time.Second)
 		}},
 		{"a router that limits pings, and misses some", func(s *graySite) {
 			if !s.host.hidesLink {
@@ -139,7 +170,7 @@ const failedClients = "clients of 192.168.2.240:80 failed"
 
 var ordinaryHosts = []ordinaryHost{
 	{name: "firewalld", setUp: startFirewalld,
-		changes: []harmlessChange{onEach("a reload", "firewall-cmd --reload")},
+		changes: []harmlessChange{reload("firewall-cmd --reload")},
 		faults:  []grayFault{command(closedPort, "firewall-cmd --remove-port=80/tcp", "firewall-cmd --add-port=80/tcp")}},
 	{name: "ufw",
 		setUp: func(s *graySite, d string) {
@@ -147,7 +178,7 @@ var ordinaryHosts = []ordinaryHost{
 			s.sh(d, "ufw allow 80/tcp && ufw --force enable"+either(s.lvs, " && ufw default allow routed && "+
 				"sysctl -w net.ipv4.vs.conntrack=1", ""))
 		},
-		changes: []harmlessChange{onEach("a reload", promptly+"ufw reload")},
+		changes: []harmlessChange{reload("ufw reload")},
 		faults:  []grayFault{command(onlyPeers, "ufw delete allow 80/tcp", "ufw allow 80/tcp")}},
 	{name: "container", setUp: publishContainer,
 		changes: []harmlessChange{{"ufw on the owner", func(s *graySite) { s.sh("d1", "ufw --force enable") }}},

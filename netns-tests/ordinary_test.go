@@ -157,6 +157,25 @@ func (s *graySite) playOrdinaryFault(f grayFault) {
 	}
 }
 
+// A backup finds a rule that matches only a VIP's replies, and so does not take the VIP back.
+func TestRuleForRepliesOutlastsMove(t *testing.T) {
+	t.Parallel()
+	s := startOrdinarySite(t, ordinaryHost{}, false)
+	s.playOrdinaryFault(blackholeRule)
+	s.prints("d2", "status", 0, "d1 !path.finding")
+	blackholeRule.set(s, "d1", false)
+	s.comesToPrint(10*time.Second, "d2", "status", "!path.finding")
+}
+
+// The clients give up after 3 s, which is longer than a routine window.
+func TestHungServerIsReplaced(t *testing.T) {
+	t.Parallel()
+	s := startOrdinarySite(t, ordinaryHost{}, false)
+	time.Sleep(8 * time.Second) // a new owner watches without a pause
+	defer hungServer.set(s, "d1", false)
+	s.playOrdinaryFault(hungServer)
+}
+
 // Without heal, a fault that only the clients suffer is CRITICAL, and ends with its repair. A failover to a director
 // with the same fault is not done.
 func TestFailedClientsAreCritical(t *testing.T) {

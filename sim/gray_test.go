@@ -26,6 +26,7 @@ type grayRun struct {
 	hosts        []*grayHost
 	noise, loss  float64 // of a round trip through a sound port, and a lossy one
 	hasClients   bool
+	hasCrawler   bool   // one more client, which a ban can hit
 	population   uint32 // of client addresses
 	ignoresPings bool   // the router has never answered any
 	limitsPings  bool
@@ -52,7 +53,7 @@ func newGrayRun(t *testing.T, seed uint64, needsClients bool) *grayRun {
 	r.loss = []float64{0.3, 0.51}[r.dice.IntN(2)] // in one direction or in both
 	r.hasClients = r.dice.IntN(3) > 0 || needsClients
 	r.population, r.ignoresPings = []uint32{1, 3, 250}[r.dice.IntN(3)], r.dice.IntN(4) == 0
-	r.limitsPings = r.dice.IntN(4) == 0
+	r.limitsPings, r.hasCrawler = r.dice.IntN(4) == 0, r.dice.IntN(2) == 0
 	r.do("world nodes=(%s) seed=%d", strings.Join(r.nodes, ","), seed)
 	r.settings = []string{"", "", " nopreempt\n"}[r.dice.IntN(3)]
 	r.cluster = "cluster {\n heal on\n vip_probe 10.0.0.100 80\n " + []string{"", "dead_interval 0.3"}[r.dice.IntN(2)] + "\n}"

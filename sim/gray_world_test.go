@@ -23,11 +23,13 @@ const (
 	grayPingLimit    = "ping-limit" // it answers two a second
 	grayWrongFinding = "misread"    // the host checks misread the firewall
 	grayNoProbes     = "no-probes"  // the firewall admits all but the directors
+	grayBan          = "ban"        // the firewall refuses one address that used to be served
 	grayScan         = "scan"       // scanners, a SYN flood, and a client that has always been refused
 )
 
 var (
-	grayHarmless = []string{grayNoPings, grayPingLimit, grayWrongFinding, grayNoProbes, grayScan}
+	grayHarmless = []string{grayNoPings, grayPingLimit, grayWrongFinding, grayNoProbes, grayScan, grayBan}
+	grayBanned   = netip.MustParseAddr("192.0.2.66")
 	grayService  = netip.MustParseAddrPort("10.0.0.100:80")
 	grayRoute    = pathcheck.Route{Dev: "eth0", Gateway: netip.MustParseAddr("10.0.0.254")}
 )
@@ -36,6 +38,21 @@ var (
 type grayHost struct {
 	*daemon
 	r *grayRun
+	// pingsUntil is when a router that limits pings has paid off those that it has answered.
+	pingsUntil time.Duration
+}
+
+// mayPing is a limit of two pings a second, with bursts of two.
+func (h *grayHost) mayPing() bool {
+	const each = 500 * time.Millisecond
+	if !h.has(grayPingLimit) && !h.r.limitsPings {
+		return true
+	}
+	if h.pingsUntil > h.w.Now()+each {
+		return false
+	}
+	h.pingsUntil = max(h.pingsUntil, h.w.Now()) + each
+	return true
 }
 
 func (h *grayHost) runs() bool { return h.works() && !h.k.Frozen() }
@@ -70,14 +87,14 @@ func (h *grayHost) observe(a pathcheck.Observe) (o pathcheck.Observation, took t
 	}
 	o, took = pathcheck.Observation{Route: grayRoute, Pings: a.Pings, LostFirst: true}, 250*time.Millisecond
 	resolves := func() bool { return !h.has(fitness.Gateway) && h.passes() }
-	answers := func() bool { return !h.r.ignoresPings && !h.has(grayNoPings) && resolves() }
+	answers := func() bool { return !h.r.ignoresPings && !h.has(grayNoPings) && h.mayPing() && resolves() }
+	if a.Large {
+		o.Size, o.LargePassed = 1500, !h.has(fitness.MTU) && answers()
+	}
 	for k := range a.Pings {
-		if answers() && (k < 2 || !h.has(grayPingLimit) && !h.r.limitsPings) {
+		if answers() {
 			o.Replies, o.LostFirst = o.Replies+1, o.LostFirst && k > 0
 		}
-	}
-	if a.Large {
-		o.Size, o.LargePassed = 1500, answers() && !h.has(fitness.MTU)
 	}
 	if a.Resolve {
 		o.Neighbour = map[bool]pathcheck.Neighbour{true: pathcheck.Present, false: pathcheck.Absent}[resolves()]
@@ -96,6 +113,15 @@ func (h *grayHost) examine() (e pathcheck.Examined) {
 		e.Deaf = []netip.AddrPort{grayService}
 	}
 	return e
+}
+
+func (h *grayHost) refusals(asked []clients.Client) (list []pathcheck.Refusal) {
+	for _, c := range asked {
+		if c.Addr == grayBanned && h.has(grayBan) {
+			list = append(list, pathcheck.Refusal{Client: c, Banned: true})
+		}
+	}
+	return list
 }
 
 func (h *grayHost) accepts(from *daemon) bool {
@@ -129,6 +155,9 @@ func (h *grayHost) segments(since time.Duration) (list []clients.Segment) {
 		if r.hasClients {
 			h.request(r.requestAt, netip.AddrFrom4([4]byte{203, 0, 113, byte(r.requests % r.population)}))
 		}
+		if r.hasClients && r.hasCrawler && r.requests%2 == 0 {
+			h.request(r.requestAt, grayBanned)
+		}
 		if h.hasAt(r.requestAt, grayScan) {
 			h.scan(r.requestAt)
 		}
@@ -160,7 +189,8 @@ func (h *grayHost) request(at time.Duration, client netip.Addr) {
 			s.At = at
 			h.send(client, s)
 			closed := h.hasAt(at, fitness.NoRoute, fitness.Gateway, grayFirewall, grayACL, grayNoServer, grayAllowList)
-			if !closed && h.passesAt(at) {
+			banned := client == grayBanned && h.hasAt(at, grayBan)
+			if !closed && !banned && h.passesAt(at) {
 				at += roundTrip
 				return true
 			}

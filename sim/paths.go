@@ -34,6 +34,7 @@ type pathWorker struct {
 type surroundings interface {
 	observe(pathcheck.Observe) (o pathcheck.Observation, took time.Duration)
 	examine() pathcheck.Examined
+	refusals([]clients.Client) []pathcheck.Refusal
 	// segments returns what further clients have sent to the director since an instant of the world.
 	segments(since time.Duration) []clients.Segment
 	// accepts reports whether a probe from another director passes.
@@ -159,6 +160,8 @@ func (p *pathWorker) act(a pathcheck.Action) {
 		p.watch(a)
 	case pathcheck.Examine:
 		p.post(messageDelay, p.examine())
+	case pathcheck.FindRefusals:
+		p.post(messageDelay, pathcheck.RefusalsFound{Asked: a.Clients, Refusals: p.refusals(a.Clients)})
 	case pathcheck.TestPorts:
 		p.testPorts(a)
 	case pathcheck.Answer:
@@ -200,6 +203,13 @@ func (p *pathWorker) examine() pathcheck.Examined {
 		return pathcheck.Examined{}
 	}
 	return p.d.outside.examine()
+}
+
+func (p *pathWorker) refusals(list []clients.Client) []pathcheck.Refusal {
+	if p.d.outside == nil {
+		return nil
+	}
+	return p.d.outside.refusals(list)
 }
 
 func (p *pathWorker) observe(a pathcheck.Observe) {

@@ -115,7 +115,7 @@ func (s *Status) noteHealing(o node.VIPOrder, instance string) {
 	undo := "clusterctl failover --undo " + shellescape.Quote(instance)
 	todo := "repair " + o.Replaces + "; the override ends once it has been fit for a minute. To end it now: " + undo
 	if (fitness.Test{Finding: o.Finding}).Service().IsValid() { // the old owner may see nothing wrong
-		todo = "on " + o.Replaces + ", check the service's program, the firewall and the switch port. Once it is repaired: " + undo
+		todo = "check " + o.Replaces + "'s service program, firewall and switch port. Once it is repaired: " + undo
 	}
 	s.note(Degraded, Code(node.EventVRRPHealing), instance, instance+": "+o.String()+", since "+api.Day(o.Time), todo).
 		as("moved").of(o.Replaces)
@@ -125,6 +125,22 @@ func hasProvenFinding(reports []Report, director, name string) bool {
 	return slices.ContainsFunc(reports, func(r Report) bool {
 		proves := func(c node.Condition) bool { return serving.IsProven(c) && string(c.Case) == name }
 		return r.Member.Name == director && r.Status != nil && slices.ContainsFunc(r.Status.Conditions, proves)
+	})
+}
+
+// isAlone reports whether only one member has answered.
+func isAlone(reports []Report) bool {
+	return len(slices.DeleteFunc(slices.Clone(reports), func(r Report) bool { return r.Status == nil })) == 1
+}
+
+// wasUndone reports whether an automatic failover has lately been tried in vain. Of a sync group, it takes the first
+// instance.
+func wasUndone(reports []Report, instance string) bool {
+	isReturn := func(c node.Condition) bool {
+		return c.Kind == node.EventVRRPHealing && c.Case == fitness.Returned && c.Subject == instance
+	}
+	return slices.ContainsFunc(reports, func(r Report) bool {
+		return r.Status != nil && slices.ContainsFunc(r.Status.Conditions, isReturn)
 	})
 }
 
@@ -176,14 +192,15 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 			if proven && (contrast || p.Case == fitness.NoRoute) { // without a route, there is no doubt
 				p.Verdict = Critical
 			}
-			if !found {
-				continue
-			}
 			movable := forecast.Yields(*owned)
-			if !s.Quorum { // the fault itself can cost a pair its quorum
-				if movable && !leased && len(p.Remedies) == 0 {
+			if !s.Quorum { // the fault itself can cost a pair its quorum, and hide the backup
+				mayHelp := found || proven && p.Verdict == Critical && isAlone(reports)
+				if mayHelp && movable && !leased && len(p.Remedies) == 0 {
 					p.fix(l.Owner, "clusterctl", "drain", l.Owner, "--local")
 				}
+				continue
+			}
+			if !found || p.Case == fitness.Clients && wasUndone(reports, directors[l.Owner].Group(*owned)[0].Name) {
 				continue
 			}
 			if unit := cmp.Or(owned.Group, l.Instance); movable && !moved[unit] && len(moved) < maxFailovers {

@@ -206,3 +206,38 @@ func TestOpeningStoreNeedsNoRepair(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// While the owner's clients fail, the remedy is one that can work, and that has not just been tried.
+func TestRemedyForFailedClients(t *testing.T) {
+	for situation, want := range map[string]string{
+		"plain":  "[{ [clusterctl failover VI_1 --to d2]}]",
+		"undone": "[]",
+		"alone":  "[{d1 [clusterctl drain d1 --local]}]",
+	} {
+		reports, err := apitest.Reports(`node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+inst d1 VI_1 MASTER prio=110 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=startup
+inst d2 VI_1 BACKUP prio=100 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=startup
+`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		owner := reports[0].Status
+		owner.Instances[0].Fitness, reports[1].Status.Instances[0].Fitness = &fitness.Facts{}, &fitness.Facts{}
+		owner.Instances[0].Fitness.Host.Add(fitness.Clients)
+		owner.Conditions = []node.Condition{{Kind: node.EventPathFinding, Case: fitness.Clients,
+			Subject: "10.0.0.100:80", Text: "fail", Critical: true, Last: apitest.Now}}
+		switch situation {
+		case "undone":
+			owner.Conditions = append(owner.Conditions,
+				node.Condition{Kind: node.EventVRRPHealing, Case: fitness.Returned, Subject: "VI_1", Remark: true})
+		case "alone":
+			owner.Store.HasQuorum, reports[1].Status, reports[1].Err = false, nil, "no answer"
+		}
+		problems := health.Merge("d1", reports, apitest.Now).Problems
+		at := slices.IndexFunc(problems, func(p health.Problem) bool { return p.Case == fitness.Clients })
+		if at < 0 || fmt.Sprint(problems[at].Remedies) != want {
+			t.Errorf("%s: got %+v, want %s", situation, problems, want)
+		}
+	}
+}

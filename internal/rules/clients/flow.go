@@ -69,6 +69,7 @@ const (
 // flow is one connection.
 type flow struct {
 	opening   bool   // the handshake is incomplete
+	closed    bool   // by the client
 	fromStart bool   // its SYN was seen
 	next, ack uint32 // the highest numbers so far
 	reply     reply
@@ -76,6 +77,14 @@ type flow struct {
 	sentAt    time.Duration // of the last SYN or data
 	// waits is the failure that follows if the connection makes no progress. Its result is 0 if none does.
 	waits outcome
+}
+
+// awaits returns the least that a client may still be waiting for.
+func (f *flow) awaits() (_ aspect, waits bool) {
+	if f.reply == noReply {
+		return exchange, !f.closed
+	}
+	return large, f.reply == smallReply && !f.closed
 }
 
 type flowKey struct{ client, service netip.AddrPort }
@@ -112,6 +121,9 @@ func (t *flows) record(w *Window) []outcome {
 func (t *flows) expire(f *flow, now time.Duration) {
 	if f.waits.result != 0 && now-f.waits.at >= patience {
 		t.add(f.waits)
+		if f.waits.result == abandoned { // the missing reply may have been a large one, which small ones do not refute
+			t.add(outcome{f.waits.at, f.waits.client, f.waits.service, large, suspected})
+		}
 		// A client that misses a segment has nothing to retransmit, so its further silence is a second failure.
 		again := f.waits.aspect == large && f.waits.result == unanswered && f.waits.at <= f.seenAt
 		f.waits.at += patience
@@ -151,7 +163,7 @@ func (t *flows) take(s Segment, incomplete bool) {
 	default:
 		t.acknowledge(f, s)
 		t.send(f, s)
-		f.seenAt = s.At
+		f.seenAt, f.closed = s.At, f.closed || s.Flags&FIN != 0
 	}
 }
 

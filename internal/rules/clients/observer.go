@@ -53,20 +53,25 @@ type history struct {
 	refused bool
 }
 
-// failure returns the longest current run.
+func (r run) lasts(now time.Duration) bool {
+	return r.count > 1 && now-r.since >= leastRun && now-r.last < failureLife
+}
+
+// failure returns the longest current run. That of large replies counts only if there is no other.
 func (h *history) failure(now time.Duration) (longest run, fails bool) {
-	for _, r := range h.runs {
-		lasts := r.count > 1 && now-r.since >= leastRun && now-r.last < failureLife
-		if lasts && (!fails || r.since < longest.since) {
+	for a, r := range h.runs {
+		if r.lasts(now) && (!fails || r.since < longest.since && aspect(a) != large) {
 			longest, fails = r, true
 		}
 	}
 	return longest, fails
 }
 
-func (h *history) lastSeen() time.Duration {
-	return max(h.servedAt, h.runs[connect].last, h.runs[exchange].last, h.runs[large].last)
+func (h *history) failedAt() time.Duration {
+	return max(h.runs[connect].last, h.runs[exchange].last, h.runs[large].last)
 }
+
+func (h *history) lastSeen() time.Duration { return max(h.servedAt, h.failedAt()) }
 
 // groupKey names the clients of a service on one side of the router.
 type groupKey struct {

@@ -118,6 +118,7 @@ func TestVerdicts(t *testing.T) {
 		{"small replies do not vouch", each(largePage), both(each(smallPage), each(withHole)), Most},
 		{"large replies that end in a timeout", each(largePage), each(givenUp), Most},
 		{"the same from a client that never had one", each(smallPage), each(givenUp), 0},
+		{"large replies of which nothing arrives", each(largePage), both(each(smallPage), each(noReplyAtAll)), Most},
 		{"requests that end in a timeout", each(smallPage), each(noReplyAtAll), Most},
 		{"a protocol without replies", each(noReplyAtAll), each(noReplyAtAll), 0},
 		{"a page that has shrunk", each(largePage), each(lingering), 0},

@@ -55,8 +55,9 @@ type tally struct {
 	retriedAt    time.Duration
 }
 
-func (t *tally) add(c Client, h *history, r run) {
-	onlyLarge := r == h.runs[large]
+func (t *tally) add(now time.Duration, c Client, h *history) {
+	r, _ := h.failure(now)
+	onlyLarge := !h.runs[connect].lasts(now) && !h.runs[exchange].lasts(now)
 	first := !t.Addr.IsValid()
 	if first || c.compare(t.Client) < 0 {
 		t.Client = c
@@ -123,8 +124,8 @@ func (o *Observer) count(now time.Duration) map[groupKey]*tally {
 		return tallies[c.key()]
 	}
 	for c, h := range o.served {
-		if r, fails := h.failure(now); fails {
-			of(c).add(c, h, r)
+		if _, fails := h.failure(now); fails {
+			of(c).add(now, c, h)
 			of(c).fail++
 		}
 	}
@@ -135,7 +136,7 @@ func (o *Observer) count(now time.Duration) map[groupKey]*tally {
 		}
 		t := of(c)
 		if t.fail == 0 {
-			t.add(c, h, r)
+			t.add(now, c, h)
 		}
 		if h.tries {
 			t.retrying, t.retriedAt = t.retrying+1, max(t.retriedAt, r.last)
@@ -245,8 +246,7 @@ func (o *Observer) Uneasy(now time.Duration) (list []netip.AddrPort) {
 	const recent = 3 * time.Second
 	fail, all := map[groupKey]int{}, map[groupKey]int{}
 	for c, h := range o.served {
-		failedAt := max(h.runs[connect].last, h.runs[exchange].last, h.runs[large].last)
-		if failedAt != 0 && now-failedAt < recent {
+		if failedAt := h.failedAt(); failedAt != 0 && now-failedAt < recent {
 			fail[c.key()]++
 		}
 		if now-h.lastSeen() < recent {
@@ -260,6 +260,30 @@ func (o *Observer) Uneasy(now time.Duration) (list []netip.AddrPort) {
 	}
 	slices.SortFunc(list, netip.AddrPort.Compare)
 	return slices.Compact(list)
+}
+
+// IsAwaited reports whether a client may be waiting for a kind of reply that it has had before, and that nobody has
+// had since it asked. Only an unbroken series of windows can show whether it gives up.
+func (o *Observer) IsAwaited(now time.Duration) bool {
+	const longestWait = 12 * time.Second
+	for key, f := range o.flows.table {
+		wanted, waits := f.awaits()
+		if !waits || now-f.sentAt > longestWait {
+			continue
+		}
+		for _, routed := range []bool{false, true} {
+			c := Client{key.service, key.client.Addr(), routed}
+			h, g := o.served[c], o.groups[c.key()]
+			if h == nil || g == nil {
+				continue
+			}
+			lacks := func(a aspect) bool { return h.had[a] && g.servedAt[a] < f.sentAt }
+			if lacks(wanted) || lacks(large) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // RoutedClient returns the client behind a router that was served last, here or by another director, and

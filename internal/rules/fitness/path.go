@@ -85,6 +85,9 @@ const Untested Verdict = "untested"
 // ClientsConnect is the case of the owner's remark that clients are served although probes fail.
 const ClientsConnect = "clients-connect"
 
+// Returned is the case of the condition that an automatic failover has been undone, because it did not help.
+const Returned = "returned"
+
 // Service returns the service that the finding names, or the zero value.
 func (t Test) Service() netip.AddrPort {
 	service, _ := netip.ParseAddrPort(t.Finding)

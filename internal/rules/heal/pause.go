@@ -7,6 +7,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 	"quorate/vrrp"
 )
@@ -20,7 +21,7 @@ const probesResume = 80 * time.Second
 // Cases of the condition that reports a pause.
 const (
 	casePaused   vrrp.Case = "paused"
-	caseReturned vrrp.Case = "returned"
+	caseReturned vrrp.Case = fitness.Returned
 )
 
 // pause is the time in which a unit is not moved automatically.

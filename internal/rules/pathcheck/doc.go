@@ -19,6 +19,8 @@
 //	    v that has the same symptom                          | at the same time
 //	harmless  -----------------------------------------------+
 //
+// A client that the host bans by its address does not count (refusals.go).
+//
 // A backup has no clients. The directors therefore tell each other some of theirs, and which symptoms have
 // proved harmless (notice.go).
 //

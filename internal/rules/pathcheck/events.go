@@ -65,6 +65,19 @@ type Examined struct {
 	Deaf []netip.AddrPort
 }
 
+// Refusal is a client whose packets or replies this host does not let pass.
+type Refusal struct {
+	clients.Client
+	Banned bool   // by a rule or route for its address alone
+	By     string // the firewall's chain, or ""
+}
+
+// RefusalsFound answers a FindRefusals.
+type RefusalsFound struct {
+	Asked    []clients.Client
+	Refusals []Refusal
+}
+
 // Asked has tests of package heal. An Answer with the same ID follows.
 type Asked struct {
 	ID    int
@@ -87,6 +100,7 @@ func (FirewallChanged) event() {}
 func (Observed) event()        {}
 func (Watched) event()         {}
 func (Examined) event()        {}
+func (RefusalsFound) event()   {}
 func (Asked) event()           {}
 func (PortsTested) event()     {}
 func (Result) event()          {}
@@ -127,6 +141,13 @@ type Watch struct {
 // Examine runs the host checks.
 type Examine struct{}
 
+// FindRefusals follows some clients through the host's firewall and routes.
+type FindRefusals struct {
+	Clients []clients.Client
+	// Dev returns the interface of a VIP. Any goroutine may call it.
+	Dev func(vip netip.Addr) string
+}
+
 // TestPorts runs the host checks as if vip_probe lines named some services, and pings some neighbours.
 type TestPorts struct {
 	ID       int
@@ -152,12 +173,13 @@ type Remember struct{ Memory }
 // Changed says that Conditions, Probes or AddFacts have a new result.
 type Changed struct{}
 
-func (SendProbe) action() {}
-func (Observe) action()   {}
-func (Watch) action()     {}
-func (Examine) action()   {}
-func (TestPorts) action() {}
-func (Answer) action()    {}
-func (Publish) action()   {}
-func (Remember) action()  {}
-func (Changed) action()   {}
+func (SendProbe) action()    {}
+func (Observe) action()      {}
+func (Watch) action()        {}
+func (Examine) action()      {}
+func (FindRefusals) action() {}
+func (TestPorts) action()    {}
+func (Answer) action()       {}
+func (Publish) action()      {}
+func (Remember) action()     {}
+func (Changed) action()      {}

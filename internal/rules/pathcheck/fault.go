@@ -26,6 +26,9 @@ func (g *Gateway) describe(fault string, theirs netip.Addr) (text, todo string) 
 			todo = addRoute + otherRoute
 		}
 		return "there is no route to the clients behind the router on " + dev, todo
+	case fault == fitness.NoRoute && g.overruled:
+		return fmt.Sprintf("another route or a policy rule keeps the replies to clients from the gateway %v on %s", via, dev),
+			"find and delete it: ip rule; ip route show table all"
 	case fault == fitness.NoRoute && g.detour != Route{}:
 		return fmt.Sprintf("the default route via %v on %s is gone, and replies now leave through %s", via, dev,
 			g.detour.Dev), addRoute + otherRoute

@@ -20,6 +20,8 @@ const (
 	scriptsSettle = time.Minute
 	// mutedFor is for how long it is worth a note that a gateway has stopped answering pings.
 	mutedFor = 10 * time.Minute
+	// A gateway whose pings pause gapsMany times within flapsSpan, while ARP never does, answers too few to judge by.
+	gapsMany = 3
 )
 
 // Route is the way from a VIP to its clients.
@@ -32,6 +34,8 @@ type Route struct {
 type Observation struct {
 	// Route is zero if the host has none.
 	Route Route
+	// Default is the host's own default route, if Route is not on the known interface.
+	Default Route
 	// Dark says that the interface of the known route is down, which VRRP handles.
 	Dark bool
 	// Pings were sent to the gateway. LostFirst says that the first has no reply.
@@ -85,6 +89,7 @@ const (
 	arpOnly               // it answers no pings
 	muted                 // it has lately stopped answering pings, but still answers ARP
 	pinged
+	scarce // it answers a ping now and then
 )
 
 // Gateway follows the route of one address family. Its states are:
@@ -108,9 +113,11 @@ type Gateway struct {
 	bad        int           // observations in a row
 	unanswered int           // observations in a row in which the gateway has answered only ARP
 	detour     Route         // the route that has replaced the known one, during fitness.NoRoute
+	overruled  bool          // the known route is still the default, during fitness.NoRoute
 	since      time.Duration // of the first sign of a fault
 	last       time.Duration // the start of the last observation that showed it
 	flaps      []time.Duration
+	gaps       []time.Duration // when pings were answered again, see gapsMany
 	loss       loss
 	large      large
 }
@@ -152,7 +159,7 @@ type Plan struct {
 func (g *Gateway) Next() Plan {
 	silent := g.bad > 0 || g.unanswered > 0
 	large := g.manner == pinged && g.large.due() && !g.loss.measures()
-	resolve := silent || g.manner != pinged || g.lacksMAC
+	resolve := silent || g.manner != pinged || g.lacksMAC || g.loss.measures()
 	p := Plan{Pings: 1, Large: large, Resolve: resolve, Pause: Round}
 	calibrates := g.manner == pinged && g.loss.calibrates()
 	hurries := g.isUneasy() || calibrates || g.troubled
@@ -245,7 +252,7 @@ func (g *Gateway) countOutage(now time.Duration, s sighting) {
 	shouldAnswer := g.worked || s.needs != ""
 	switch {
 	case !s.usable:
-		g.outage, g.detour = fitness.NoRoute, s.Route
+		g.outage, g.detour, g.overruled = fitness.NoRoute, s.Route, s.Default == g.known
 	case s.Replies == 0 && !g.resolves(s) && shouldAnswer:
 		g.outage = fitness.Gateway
 	default:
@@ -263,9 +270,11 @@ func (g *Gateway) countOutage(now time.Duration, s sighting) {
 func (g *Gateway) learnManner(s sighting) {
 	switch {
 	case g.bad > 0:
+		g.gaps = nil
 		return
+	case s.Replies > 0 && g.manner != scarce:
+		g.resumePings(s)
 	case s.Replies > 0:
-		g.manner, g.unanswered = pinged, 0
 	case !g.resolves(s):
 		return
 	case g.manner == untried:
@@ -283,6 +292,18 @@ func (g *Gateway) learnManner(s sighting) {
 	g.worked, g.lacksMAC = true, false
 }
 
+func (g *Gateway) resumePings(s sighting) {
+	g.gaps = slices.DeleteFunc(g.gaps, func(at time.Duration) bool { return s.began-at > flapsSpan })
+	lostSample := g.unanswered > 1 || g.unanswered == 1 && g.loss.bursts() && g.loss.measures()
+	if lostSample || g.manner == muted {
+		g.gaps = append(g.gaps, s.began)
+	}
+	g.manner, g.unanswered = pinged, 0
+	if len(g.gaps) == gapsMany {
+		g.manner, g.loss, g.large.misses = scarce, loss{method: bySingles}, 0
+	}
+}
+
 func (g *Gateway) endMeasurements() {
 	g.loss.end()
 	g.large.misses = 0
@@ -296,6 +317,9 @@ func (g *Gateway) measure(s sighting, afterPause bool) {
 	case g.manner == untried, g.bad >= confirmations: // heavy loss takes that many single requests by chance
 	case g.manner != pinged:
 		g.loss.recordOne(!g.resolves(s))
+	case g.loss.usesSingles() && (s.Neighbour == Present || s.Neighbour == Absent):
+		g.loss.recordOne(s.Neighbour == Absent) // the ping may have exceeded the gateway's limit
+		g.large.record(s.Observation)
 	case g.unanswered == 0:
 		g.loss.record(s.Observation, afterPause)
 		g.large.record(s.Observation)
@@ -350,24 +374,26 @@ func (g *Gateway) suspect() string {
 	return ""
 }
 
-// testPlan is the observation that refutes needs.
-func (g *Gateway) testPlan() Plan {
-	p := Plan{Pings: 1, Large: g.manner == pinged, Resolve: g.manner != pinged}
-	if g.manner == pinged && g.loss.bursts() {
-		p.Pings = sample
+// takesSamples reports whether the gateway answers several pings in a row.
+func (g *Gateway) takesSamples() bool { return g.manner == pinged && g.loss.bursts() }
+
+// testPlan is the observation that refutes needs. A gateway that limits pings gets a large one only for the MTU.
+func (g *Gateway) testPlan(forMTU bool) Plan {
+	if g.takesSamples() {
+		return Plan{Pings: sample, Large: true}
 	}
-	return p
+	return Plan{Pings: 1, Large: g.manner == pinged && forMTU, Resolve: true}
 }
 
 // refutes reports whether an observation that has just been recorded shows that this host lacks a fault. If the
 // gateway has never answered this host's pings, ARP must do.
 func (g *Gateway) refutes(fault string, o Observation) bool {
-	byARP := g.manner == arpOnly && o.Neighbour != Absent
+	byARP := (g.manner == arpOnly || g.manner == scarce) && o.Neighbour != Absent
 	switch fault {
 	case fitness.Gateway:
 		return o.Replies > 0 || byARP
 	case fitness.Loss:
-		flawless := o.Replies == o.Pings || g.manner != pinged && o.Neighbour != Absent
+		flawless := o.Replies == o.Pings || !g.takesSamples() && o.Neighbour != Absent
 		return flawless && !g.loss.measures() && len(g.flaps) == 0
 	case fitness.MTU:
 		return o.LargePassed || byARP

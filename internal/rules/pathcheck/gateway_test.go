@@ -128,6 +128,9 @@ func (l *link) passes() bool { return l.rnd.Float64() >= l.loses }
 
 func (l *link) ping() bool {
 	l.pings++
+	if l.rate > 0 {
+		l.tokens += l.rate * l.rnd.Float64() / 10 // since the last ping
+	}
 	if !l.passes() || l.rate != 0 && l.tokens < 1 {
 		return false
 	}
@@ -163,7 +166,7 @@ func (l *link) run(d time.Duration) string {
 
 // A limit on pings is no loss, whenever it begins, and also after an outage has raised their rate.
 func TestPingLimitIsNoLoss(t *testing.T) {
-	for _, rate := range []float64{1, 1.5, 2, 3, 5} {
+	for _, rate := range []float64{0.25, 0.5, 0.7, 1, 1.5, 2, 3, 5} {
 		for _, from := range []time.Duration{0, time.Minute} {
 			l := newLink(1)
 			l.run(from)

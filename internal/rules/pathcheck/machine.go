@@ -24,6 +24,7 @@ type Machine struct {
 	probeAt  time.Duration
 	routes   [2]routeWatch
 	host     hostChecks
+	refusals refusals
 	peers    peers
 
 	records   map[symptomKey]*record
@@ -58,6 +59,7 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 	}
 	m.startObservations()
 	m.startHostChecks()
+	m.startRefusals()
 	m.startWatch()
 	m.publish()
 }
@@ -84,6 +86,8 @@ func (m *Machine) take(ev Event) {
 		m.recordWindow(ev.Window)
 	case Examined:
 		m.host.record(m.now, ev)
+	case RefusalsFound:
+		m.recordRefusals(ev)
 	case Asked:
 		m.inquire(ev)
 	case PortsTested:

@@ -96,7 +96,7 @@ func (g *Gateway) recall(m GatewayMemory) {
 		g.large.misses = largeMisses
 	case fitness.Loss:
 		if g.loss.bursts() { // otherwise no measurement would end it
-			g.loss.rounds, g.loss.high = []round{{lossLow, 1}}, true
+			g.loss.rounds, g.loss.high = []round{{lost: lossLow, first: 1}}, true
 		}
 	}
 }

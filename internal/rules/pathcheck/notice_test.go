@@ -30,8 +30,8 @@ func configured(t testing.TB, text string) Configure {
 	return Configure{Config: c, Member: true}
 }
 
-// play gives a backup some events, and then a few seconds. It returns the client of its last route lookup.
-func play(events ...Event) (client netip.Addr) {
+// lookedUp gives a backup some events, and then a few seconds. It returns the client of its last route lookup.
+func lookedUp(events ...Event) (client netip.Addr) {
 	m, now := New(noBalancer{}), time.Hour
 	for _, ev := range append(events, Held{}, Tick{}, Tick{}, Tick{}) {
 		now += time.Second
@@ -51,7 +51,7 @@ func TestBackupLearnsClients(t *testing.T) {
 	members, heard := Members{[]string{"d1"}}, Heard{"d1", []byte(ownersNotice)}
 	none, first := configured(t, ""), configured(t, probedVIP)
 	for k, events := range [][]Event{{none, members, first, heard}, {none, members, heard, first}} {
-		if got := play(events...); got.String() != "203.0.113.9" {
+		if got := lookedUp(events...); got.String() != "203.0.113.9" {
 			t.Errorf("order %d: the backup looks up the route to %v", k, got)
 		}
 	}
@@ -62,7 +62,7 @@ func FuzzNotice(f *testing.F) {
 	f.Add([]byte(`{"asks":1,"failing":[{"routed":true}],"gateways":["fe80::1%x",""],"suspects":[""],"harmless":[""]}`))
 	first := configured(f, probedVIP)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if client := play(first, Members{[]string{"d1"}}, Heard{"d1", data}); client.Is6() {
+		if client := lookedUp(first, Members{[]string{"d1"}}, Heard{"d1", data}); client.Is6() {
 			t.Errorf("an IPv4 VIP looks up the route to %v", client)
 		}
 	})

@@ -14,6 +14,8 @@ const (
 	// Random loss takes the first ping of a sample as often as the others, and a rate limit hardly ever does.
 	// So one in firstShare lost pings must be a first one.
 	firstShare = 4 * sample
+	// A tight limit does take first pings, but no ARP requests. It leaves fewer than tightReplies of a sample.
+	tightReplies = 2
 	// Single packets count once singlesTried have passed in a row, and singlesClean end a measurement.
 	// singlesHigh of the last singlesWindow begin a loss, and singlesLikely a suspicion.
 	singlesTried, singlesClean                = 3, 8
@@ -36,7 +38,15 @@ const (
 )
 
 // round is the loss of one observation.
-type round struct{ lost, first int }
+type round struct {
+	lost, first      int // pings
+	arpSent, arpLost int
+}
+
+func roundOf(lost int, lostFirst bool, n Neighbour) round {
+	one := map[bool]int{true: 1}
+	return round{lost, one[lostFirst], one[n == Present || n == Absent], one[n == Absent]}
+}
 
 // loss measures how many packets a gateway loses, once it has lost one.
 type loss struct {
@@ -50,6 +60,8 @@ type loss struct {
 func (l *loss) calibrates() bool { return l.method == calibrating }
 
 func (l *loss) bursts() bool { return l.method == bySamples }
+
+func (l *loss) usesSingles() bool { return l.method == awaitingSingles || l.method == bySingles }
 
 func (l *loss) measures() bool { return len(l.rounds) > 0 }
 
@@ -76,7 +88,8 @@ func (l *loss) record(o Observation, afterPause bool) {
 	case calibrating:
 		l.calibrate(o)
 	case bySamples:
-		l.recordSample(missing, o.LostFirst && o.Replies > 0 && !afterPause) // a pause, or its end, is not random
+		byChance := o.LostFirst && o.Replies > 0 && !afterPause // a pause, or its end, is not random
+		l.recordSample(roundOf(missing, byChance, o.Neighbour))
 	case awaitingSingles, bySingles:
 		l.recordOne(o.LostFirst)
 	}
@@ -99,35 +112,36 @@ func (l *loss) calibrate(o Observation) {
 
 // add returns the sum of the window with one more round, the number of rounds with a loss, and the number of
 // rounds since the last.
-func (l *loss) add(lost int, lostFirst bool) (sum round, lossy, calm int) {
-	next := round{lost: lost}
-	if lostFirst {
-		next.first = 1
-	}
+func (l *loss) add(next round) (sum round, lossy, calm int) {
 	window := singlesWindow
 	if l.bursts() {
 		window = lossWindow
 	}
 	l.rounds = append(l.rounds[max(0, len(l.rounds)-window+1):], next)
 	for _, r := range l.rounds {
-		sum.lost, sum.first, calm = sum.lost+r.lost, sum.first+r.first, calm+1
-		if r.lost > 0 {
+		sum = round{sum.lost + r.lost, sum.first + r.first, sum.arpSent + r.arpSent, sum.arpLost + r.arpLost}
+		calm++
+		if r.lost+r.arpLost > 0 {
 			lossy, calm = lossy+1, 0
 		}
 	}
 	return sum, lossy, calm
 }
 
-func (l *loss) recordSample(lost int, lostFirst bool) {
-	if lost == 0 && !l.measures() {
+func (l *loss) recordSample(r round) {
+	if r.lost == 0 && !l.measures() {
 		return
 	}
-	sum, lossy, calm := l.add(lost, lostFirst)
-	random, heavy := sum.first*firstShare >= sum.lost, sum.lost >= lossHigh && lossy >= lossyRounds
+	sum, lossy, calm := l.add(r)
+	tight := sum.arpSent > 0 && sum.lost > (sample-tightReplies)*lossy
+	random := sum.arpLost > 1 || sum.first*firstShare >= sum.lost && (!tight || sum.arpLost > 0)
+	heavy := sum.lost+sum.arpLost >= lossHigh && lossy >= lossyRounds
+	sparesARP := sum.arpSent == lossWindow && sum.arpLost == 0
+	limited := sum.first == 0 && lossy == lossWindow && !random || heavy && sparesARP && !l.persists
 	l.high = heavy && random || l.high && sum.lost >= lossLow
 	l.likely = sum.lost >= lossLikely && lossy >= likelyRounds
 	switch {
-	case sum.first == 0 && lossy == lossWindow: // the gateway has begun to limit its replies
+	case limited: // the gateway has begun to limit its replies
 		*l = loss{method: bySingles}
 	case !l.high && calm >= calmAfter && !l.persists:
 		l.end()
@@ -152,7 +166,7 @@ func (l *loss) recordOne(lost bool) {
 	} else if !l.measures() {
 		return
 	}
-	sum, _, calm := l.add(n, lost)
+	sum, _, calm := l.add(round{lost: n, first: n})
 	l.high, l.likely = l.high || sum.lost >= singlesHigh, sum.lost >= singlesLikely
 	if calm >= singlesClean && !l.persists || sum.lost == 0 {
 		l.end()

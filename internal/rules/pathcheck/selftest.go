@@ -27,10 +27,11 @@ func (m *Machine) inquire(ev Asked) {
 	if m.site.examines() && !h.running && m.now >= h.began+testShare*h.cost() {
 		m.examine()
 	}
+	forMTU := slices.ContainsFunc(ev.Tests, func(t fitness.Test) bool { return t.Finding == fitness.MTU })
 	for f := range family(len(m.routes)) {
 		if m.site.watchesGateway(f) {
 			q.open++
-			m.observe(f, m.routes[f].testPlan(), ev.ID)
+			m.observe(f, m.routes[f].testPlan(forMTU), ev.ID)
 		}
 	}
 	ports := TestPorts{ID: ev.ID}

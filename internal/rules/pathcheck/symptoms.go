@@ -134,7 +134,7 @@ func (m *Machine) judgeSymptom(s *symptom) {
 		cleared := longHarmless && m.observer.ServedAt(s.scope, false) > s.since+closeFor
 		if s.explains(f) && !cleared {
 			s.failures = append(s.failures, f)
-			v.provenAt = max(v.provenAt, min(f.Last, s.last))
+			v.provenAt = max(v.provenAt, s.confirmedAt(f))
 		}
 	}
 	switch {
@@ -166,6 +166,16 @@ func (s *symptom) explains(f clients.Failure) bool {
 	case dropsUnseen, noListener, ofServer:
 	}
 	return false
+}
+
+// confirmedAt returns when a symptom and a failure that it explains were last seen together. Random loss spares most
+// of the few packets that measure it, so there a recent one is enough.
+func (s *symptom) confirmedAt(f clients.Failure) time.Duration {
+	const recent = 5 * time.Second
+	if s.kind == dropsSome {
+		return min(f.Last, s.last+recent)
+	}
+	return min(f.Last, s.last)
 }
 
 // isRefuted reports whether clients are served in spite of a symptom, here or by an owner that shares it.

@@ -93,7 +93,7 @@ func (s *symptom) isNote() bool {
 
 func (m *Machine) findings() (list []node.Condition) {
 	for _, f := range m.failing {
-		list = append(list, failureCondition(f))
+		list = append(list, failureCondition(f, m.refusals.known[f.Client].by))
 	}
 	list = slices.CompactFunc(list, func(a, b node.Condition) bool { return a.Subject == b.Subject })
 	list = list[:min(len(list), maxFindings)]
@@ -116,7 +116,8 @@ func (m *Machine) findings() (list []node.Condition) {
 	return list
 }
 
-func failureCondition(f clients.Failure) node.Condition {
+// failureCondition describes a failure. refusedBy is a chain of the firewall that is known to cause it, or "".
+func failureCondition(f clients.Failure, refusedBy string) node.Condition {
 	who, what := "clients", "no longer get replies"
 	if f.Extent == clients.Some {
 		who = "some clients"
@@ -126,8 +127,11 @@ func failureCondition(f clients.Failure) node.Condition {
 	}
 	todo := "check the service's program, the firewall, and the route of the replies, with direct routing also on " +
 		"the real servers: clusterctl doctor --all"
-	if f.OnlyLarge {
+	switch {
+	case f.OnlyLarge:
 		what, todo = "connect, but no longer get large replies", "check the MTU of this host's switch port and VLAN"
+	case refusedBy != "":
+		todo = "admit them again in this host's firewall, where " + refusedBy + " refuses them"
 	}
 	c := node.Condition{Kind: node.EventPathFinding, Subject: f.Service.String(), Case: fitness.Clients, Critical: true,
 		SinceAt: f.Since, Text: who + " that used to be served " + what, Todo: todo}
@@ -167,7 +171,11 @@ func (m *Machine) facts() (r fitness.Report) {
 		if doubt := g.doubt(); doubt != "" && g.fault() == "" && !m.peers.findHarmless(m.now, routeKey(k, doubt)) {
 			update(m.site.on(k, g.known.Dev), func(f *fitness.Facts) { f.Host.Add(doubt) })
 		}
-		if suspect := g.suspect(); suspect != "" {
+		suspect := g.suspect()
+		if g.troubled && g.loss.measures() && g.fault() == "" { // so that a backup begins its long test
+			suspect = cmp.Or(suspect, fitness.Loss)
+		}
+		if suspect != "" {
 			update(m.site.on(k, g.known.Dev), func(f *fitness.Facts) { f.Suspect = suspect })
 		}
 	}

@@ -39,6 +39,8 @@ type watch struct {
 	thin    uint8
 	// whole says that the last window has had every segment, so a client that it lacks was absent.
 	whole bool
+	// awaited is clients.Observer.IsAwaited after the last window. It is false under load.
+	awaited bool
 
 	named    map[netip.AddrPort]bool // see Machine.namedServices
 	failures []clients.Failure
@@ -79,7 +81,7 @@ func (m *Machine) isSuspicious() bool {
 	counts := func(f clients.Failure) bool {
 		return f.Extent >= clients.Some || f.Extent == clients.Troubled && w.thin == 0
 	}
-	if m.now < w.until || len(w.uneasy) > 0 || slices.ContainsFunc(w.failures, counts) {
+	if m.now < w.until || w.awaited || len(w.uneasy) > 0 || slices.ContainsFunc(w.failures, counts) {
 		return true
 	}
 	for _, traffic := range []clients.Traffic{clients.Any, clients.Routed, clients.Large} {
@@ -110,6 +112,7 @@ func (m *Machine) recordWindow(win clients.Window) {
 	m.observer.Record(win)
 	wasCalm := len(w.uneasy) == 0
 	w.failures, w.uneasy, w.servedAt = m.observer.Failures(m.now), m.observer.Uneasy(m.now), m.observer.Services()
+	w.awaited = w.whole && m.observer.IsAwaited(m.now)
 	if len(win.Segments) > 0 {
 		w.named = m.namedServices()
 	}

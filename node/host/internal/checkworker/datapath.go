@@ -17,6 +17,7 @@ import (
 	"quorate/node/host/internal/gateway"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/query"
+	"quorate/node/host/internal/refusal"
 	"quorate/node/host/internal/synprobe"
 )
 
@@ -96,6 +97,8 @@ func (w *worker) actPath(a pathcheck.Action) {
 	case pathcheck.Examine:
 		go w.examineHost(ctx, cfg, !w.path.examined && w.cfg.Clustered())
 		w.path.examined = true
+	case pathcheck.FindRefusals:
+		go w.findRefusals(ctx, a)
 	case pathcheck.TestPorts:
 		go func() { w.loop.Post(w.testPorts(ctx, cfg, a)) }()
 	case pathcheck.Answer:
@@ -128,6 +131,11 @@ func (w *worker) watchClients(a pathcheck.Watch) {
 		w.report.SetError("capture of client packets", err)
 		w.stepPath(pathcheck.Watched{Window: window})
 	})
+}
+
+func (w *worker) findRefusals(ctx context.Context, a pathcheck.FindRefusals) {
+	list, _ := query.Guard(w.cfg.Log, func() ([]pathcheck.Refusal, error) { return refusal.Find(ctx, a), nil })
+	w.loop.Post(pathcheck.RefusalsFound{Asked: a.Clients, Refusals: list})
 }
 
 func sendProbe(cfg *config.Config, a pathcheck.SendProbe) pathcheck.Result {

@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/rules/clients"
 	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/internal/neighbour"
 )
@@ -31,17 +32,21 @@ func Observe(ctx context.Context, l pathcheck.Observe) (o pathcheck.Observation,
 			return pathcheck.Observation{Dark: true}, nil //nolint:nilerr // the interface is gone
 		}
 	}
-	route, err := replyRoute(l.VIP, cmp.Or(l.Client, standIn(l.VIP.Is6())))
-	if route == nil {
-		return o, err
+	client := cmp.Or(l.Client, standIn(l.VIP.Is6()))
+	route, err := replyRoute(l.VIP, client)
+	if route == nil && err == nil { // the client alone may be banned
+		route, err = replyRoute(l.VIP, clients.Beside(client))
 	}
-	link, err := netlink.LinkByIndex(route.LinkIndex)
 	if err != nil {
 		return o, err
 	}
-	via, _ := netip.AddrFromSlice(route.Gw)
-	o.Route = pathcheck.Route{Dev: link.Attrs().Name, Gateway: via.Unmap()}
+	link, err := resolve(route, &o.Route)
+	if err != nil {
+		return o, err
+	}
 	if !l.Carries(o.Route) {
+		own, _ := firstRoute(netlink.RouteGet(standIn(l.VIP.Is6()).AsSlice())) // it only refines the message
+		_, _ = resolve(own, &o.Default)
 		return o, nil
 	}
 	var (
@@ -65,6 +70,18 @@ func Observe(ctx context.Context, l pathcheck.Observe) (o pathcheck.Observation,
 	beside.Wait()
 	o.Pings, o.Replies, o.LostFirst, o.Neighbour, o.MAC = l.Pings, got.replies, !got.first, entry.State, entry.MAC
 	return o, errors.Join(err, resolveErr)
+}
+
+// resolve names a route's interface and gateway. It does nothing with nil.
+func resolve(route *netlink.Route, named *pathcheck.Route) (link netlink.Link, err error) {
+	if route != nil {
+		link, err = netlink.LinkByIndex(route.LinkIndex)
+	}
+	if link != nil {
+		via, _ := netip.AddrFromSlice(route.Gw)
+		*named = pathcheck.Route{Dev: link.Attrs().Name, Gateway: via.Unmap()}
+	}
+	return link, err
 }
 
 // Reaches reports whether a neighbour answers every one of a few pings.

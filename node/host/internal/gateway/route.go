@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"quorate/internal/rules/clients"
 )
 
 // standIn returns an address that normally only a default route leads to. One lookup is cheaper than a dump of a
@@ -28,6 +30,28 @@ func replyRoute(vip, client netip.Addr) (*netlink.Route, error) {
 	return firstRoute(routes, err)
 }
 
+// IsBanned reports whether a client has no route from a VIP, although the address beside it has one.
+func IsBanned(vip, client netip.Addr) bool {
+	if route, err := replyRoute(vip, client); route != nil || err != nil {
+		return false
+	}
+	route, _ := replyRoute(vip, clients.Beside(client))
+	return route != nil
+}
+
+// isRouted asks the kernel whether it would route a packet from an address that this host lacks. It does not say how.
+func isRouted(vip, client netip.Addr) bool {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return true
+	}
+	defer func() { _ = unix.Close(fd) }()
+	const discard = 9
+	err = errors.Join(unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_TRANSPARENT, 1),
+		unix.Bind(fd, &unix.SockaddrInet4{Addr: vip.As4()}))
+	return err != nil || !isUnrouted(unix.Connect(fd, &unix.SockaddrInet4{Addr: client.As4(), Port: discard}))
+}
+
 func firstRoute(routes []netlink.Route, err error) (*netlink.Route, error) {
 	switch {
 	case isUnrouted(err):
@@ -44,18 +68,24 @@ func isLocal(a netip.Addr) bool {
 }
 
 // backupRoute does what the kernel would do if this host had the VIP. It follows the rules that select by the
-// source alone, up to the main table.
+// addresses alone, up to the main table.
 func backupRoute(vip, client netip.Addr) (*netlink.Route, error) {
+	if !isRouted(vip, client) {
+		return nil, nil
+	}
 	rules, err := netlink.RuleList(unix.AF_INET)
 	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // a kernel without policy routing
 		return nil, err
 	}
 	for _, r := range rules {
-		plain := r.Dst == nil && r.Mark == 0 && r.IifName == "" && r.OifName == "" && !r.Invert && r.SuppressPrefixlen < 0
-		if plain && r.Table == unix.RT_TABLE_MAIN {
+		plain := r.Mark == 0 && r.IifName == "" && r.OifName == "" && !r.Invert && r.SuppressPrefixlen < 0
+		if !plain || r.Dst != nil && !r.Dst.Contains(client.AsSlice()) {
+			continue
+		}
+		if r.Src == nil && r.Table == unix.RT_TABLE_MAIN {
 			break
 		}
-		if !plain || r.Src == nil || !r.Src.Contains(vip.AsSlice()) {
+		if r.Src == nil || !r.Src.Contains(vip.AsSlice()) {
 			continue
 		}
 		table, err := netlink.RouteListFiltered(unix.AF_INET, &netlink.Route{Table: r.Table}, netlink.RT_FILTER_TABLE)

@@ -1,0 +1,2 @@
+// Package refusal finds out whether this host's firewall or routes refuse some clients, and whether they are meant to.
+package refusal
