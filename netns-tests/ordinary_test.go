@@ -167,6 +167,38 @@ func TestRuleForRepliesOutlastsMove(t *testing.T) {
 	s.comesToPrint(10*time.Second, "d2", "status", "!path.finding")
 }
 
+// A backup follows the failing clients through its own firewall. If that refuses them too, the VIP stays.
+func TestSharedBlockMovesNothing(t *testing.T) {
+	t.Parallel()
+	s := startOrdinarySite(t, ordinaryHost{}, false)
+	before := s.takeovers()
+	onEach("", early+"-s 203.0.113.0/24 -j DROP").make(s)
+	s.comesToPrint(time.Minute, "d2", "status", "CRITICAL", `chain "PREROUTING" of iptables table "raw" refuses them`)
+	time.Sleep(changeWatch)
+	if n := s.takeovers() - before; n > 0 {
+		s.Errorf("there were %d takeovers", n)
+	}
+}
+
+// A container network that overlaps the clients' subnet takes their replies.
+func TestOverlappingBridge(t *testing.T) {
+	t.Parallel()
+	startOrdinarySite(t, ordinaryHost{}, false).playOrdinaryFault(command(
+		grayFault{name: "bridge", limit: 10 * time.Second, named: "replies to clients leave through docker0"},
+		"ip link add docker0 up type bridge; ip address add 203.0.113.254/24 dev docker0", "ip link del docker0"))
+}
+
+// An MTU that also cuts the cluster connection gets a remedy that needs none.
+func TestTinyMTU(t *testing.T) {
+	t.Parallel()
+	s := startOrdinarySite(t, ordinaryHost{}, false)
+	s.inSwitch("ip link set d1 mtu 1000")
+	s.comesToPrint(time.Minute, "d1", "status", "CRITICAL", "on d1: clusterctl drain d1 --local", "!systemctl restart")
+	s.tryCtl("d1", "drain", "d1", "--local", "--yes") // it cannot ask the new owner whether clients are served
+	s.servedWithin(10*time.Second, time.Now())
+	s.owned(10*time.Second, "d2", vip, pair...)
+}
+
 // The clients give up after 3 s, which is longer than a routine window.
 func TestHungServerIsReplaced(t *testing.T) {
 	t.Parallel()

@@ -64,7 +64,7 @@ var seconds = map[string]time.Duration{
 	"TestHealingReturnsVIP": 100, "TestDeliveryIsRepaired": 80, "TestFirewallOnBackup": 100,
 	"TestMisdeliveredVIP":               60,
 	"TestGrayFailures/lvs-2-forwarding": 50, "TestFailedClientsAreCritical": 40,
-	"TestHungServerIsReplaced": 55, "TestRuleForRepliesOutlastsMove": 35,
+	"TestHungServerIsReplaced": 55, "TestSharedBlockMovesNothing": 40, "TestTinyMTU": 45, "TestRuleForRepliesOutlastsMove": 35,
 	"TestOrdinaryHosts/static-route-harmless": 165, "TestOrdinaryHosts/container-arp": 80, "TestOrdinaryHosts/ufw-allow-list": 60,
 	"TestOrdinaryHosts/firewalld-firewall": 55, "TestOrdinaryHosts/policy-routing-route": 45, "TestOrdinaryHosts/no-pings-mtu": 45,
 	"TestManual/docs-directors.md-pair": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,

@@ -101,7 +101,7 @@ func (s *Status) consequencesOf(p Problem) []Code {
 		return slices.Concat(codes, []Code{problem.Unreachable, problem.Unreached, problem.NoQuorum,
 			Code(node.EventVRRPDeaf), Code(node.EventVRRPClaimed)})
 	}
-	if p.isLoss() {
+	if p.isLoss() || p.Kind == node.EventPathFinding && p.Case == fitness.MTU && p.Verdict == Critical {
 		return slices.Concat(codes, []Code{problem.Unreachable})
 	}
 	return codes
@@ -193,8 +193,9 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 				p.Verdict = Critical
 			}
 			movable := forecast.Yields(*owned)
-			if !s.Quorum { // the fault itself can cost a pair its quorum, and hide the backup
-				mayHelp := found || proven && p.Verdict == Critical && isAlone(reports)
+			hidesBackups := len(reports) > 1 && isAlone(reports)
+			if !s.Quorum || hidesBackups { // the fault itself can cause either
+				mayHelp := found || hidesBackups && proven && p.Verdict == Critical
 				if mayHelp && movable && !leased && len(p.Remedies) == 0 {
 					p.fix(l.Owner, "clusterctl", "drain", l.Owner, "--local")
 				}

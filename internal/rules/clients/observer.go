@@ -149,7 +149,10 @@ func (o *Observer) Record(w Window) {
 		return cmp.Or(cmp.Compare(a.at, b.at), a.client.Compare(b.client), a.service.Compare(b.service))
 	})
 	for _, x := range outcomes {
-		c := Client{x.service, x.client, w.isRouted(x.client)}
+		c := Client{x.service, x.client, true}
+		if o.served[c] == nil { // a known client stays behind the router if a new local bridge claims its subnet
+			c.Routed = w.isRouted(x.client)
+		}
 		if x.result == succeeded {
 			o.succeed(c, x)
 		} else {

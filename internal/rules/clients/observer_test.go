@@ -48,6 +48,7 @@ type site struct {
 	port    uint16
 	pending []Segment
 	fresh   int
+	bridges []netip.Prefix
 }
 
 func (s *site) connect(client netip.Addr, segments []Segment) {
@@ -67,7 +68,7 @@ func (s *site) run(seconds int, each func(*site)) {
 	for range seconds {
 		each(s)
 		slices.SortStableFunc(s.pending, func(a, b Segment) int { return int(a.At - b.At) })
-		w := Window{Began: s.now, Ended: s.now + time.Second, Links: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}
+		w := Window{Began: s.now, Ended: s.now + time.Second, Links: append(s.bridges, netip.MustParsePrefix("192.0.2.0/24"))}
 		for len(s.pending) > 0 && s.pending[0].At < w.Ended {
 			w.Segments, s.pending = append(w.Segments, s.pending[0]), s.pending[1:]
 		}
@@ -115,6 +116,10 @@ func TestVerdicts(t *testing.T) {
 		{"refused, or too impatient to retransmit", each(largePage), each(loneSYN), Most},
 		{"requests without a reply", each(largePage), each(resent), Most},
 		{"a neighbour does not vouch", both(local(largePage), each(largePage)), both(local(largePage), each(blocked)), Most},
+		{"a bridge that claims their subnet", each(largePage), func(s *site) {
+			s.bridges = []netip.Prefix{netip.MustParsePrefix("203.0.0.0/16")}
+			each(blocked)(s)
+		}, Most},
 		{"small replies do not vouch", each(largePage), both(each(smallPage), each(withHole)), Most},
 		{"large replies that end in a timeout", each(largePage), each(givenUp), Most},
 		{"the same from a client that never had one", each(smallPage), each(givenUp), 0},

@@ -88,7 +88,8 @@ type Asked struct {
 type PortsTested struct {
 	ID int
 	Examined
-	Reached []netip.Addr
+	Reached  []netip.Addr
+	Refusals []Refusal
 }
 
 func (Tick) event()            {}
@@ -152,7 +153,8 @@ type FindRefusals struct {
 type TestPorts struct {
 	ID       int
 	Services []netip.AddrPort
-	Peers    []Route // each must answer every ping
+	Peers    []Route      // each must answer every ping
+	Failing  FindRefusals // clients of the services that fail on the owner
 }
 
 // Answer has one verdict for each test of an Asked.

@@ -26,6 +26,9 @@ func (g *Gateway) describe(fault string, theirs netip.Addr) (text, todo string) 
 			todo = addRoute + otherRoute
 		}
 		return "there is no route to the clients behind the router on " + dev, todo
+	case fault == fitness.NoRoute && g.overruled && g.detour != Route{}:
+		return fmt.Sprintf("replies to clients leave through %s instead of the gateway %v on %s", g.detour.Dev, via, dev),
+			"find and delete that route: ip route show table all dev " + shellescape.Quote(g.detour.Dev)
 	case fault == fitness.NoRoute && g.overruled:
 		return fmt.Sprintf("another route or a policy rule keeps the replies to clients from the gateway %v on %s", via, dev),
 			"find and delete it: ip rule; ip route show table all"

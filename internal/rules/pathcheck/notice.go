@@ -94,6 +94,14 @@ func (p *peers) gateway(now time.Duration, f family) (via netip.Addr) {
 	return via
 }
 
+// failing returns clients that fail on other directors.
+func (p *peers) failing(now time.Duration) (list []clients.Client) {
+	for _, n := range p.current(now) {
+		list = append(list, n.Failing...)
+	}
+	return list
+}
+
 func (p *peers) findHarmless(now time.Duration, key symptomKey) bool {
 	return slices.ContainsFunc(p.current(now), func(n notice) bool { return slices.Contains(n.Harmless, key.String()) })
 }

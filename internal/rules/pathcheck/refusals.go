@@ -45,10 +45,13 @@ func (m *Machine) startRefusals() {
 		return asked && m.now-was.askedAt < refusalLife
 	})
 	if len(list) > 0 {
-		site := m.site
 		r.running, r.began = true, m.now
-		m.do(FindRefusals{list[:min(len(list), maxRefusals)], func(a netip.Addr) string { return site.vips[a].dev }})
+		m.do(m.site.findRefusals(list))
 	}
+}
+
+func (s *site) findRefusals(list []clients.Client) FindRefusals {
+	return FindRefusals{list[:min(len(list), maxRefusals)], func(a netip.Addr) string { return s.vips[a].dev }}
 }
 
 func (m *Machine) recordRefusals(ev RefusalsFound) {

@@ -84,9 +84,7 @@ func (m *Machine) failingClient(fits func(clients.Client) bool) (_ clients.Clien
 	for _, f := range m.watch.failures {
 		list = append(list, f.Client)
 	}
-	for _, n := range m.peers.current(m.now) {
-		list = append(list, n.Failing...)
-	}
+	list = append(list, m.peers.failing(m.now)...)
 	at := slices.IndexFunc(list, fits)
 	if at < 0 {
 		return clients.Client{}, false

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"quorate/internal/rules/clients"
 	"quorate/internal/rules/fitness"
 )
 
@@ -47,6 +48,9 @@ func (m *Machine) inquire(ev Asked) {
 		}
 	}
 	if len(ports.Services) > 0 {
+		ports.Failing = m.site.findRefusals(slices.DeleteFunc(m.peers.failing(m.now), func(c clients.Client) bool {
+			return !c.Addr.IsValid() || !slices.Contains(ports.Services, c.Service)
+		}))
 		q.open++
 		m.do(ports)
 	}
@@ -126,6 +130,9 @@ func (m *Machine) test(q *inquiry, t fitness.Test) fitness.Verdict {
 
 // testService says whether this host could serve a port.
 func (m *Machine) testService(q *inquiry, service netip.AddrPort) fitness.Verdict {
+	if slices.ContainsFunc(q.ports.Refusals, func(r Refusal) bool { return r.Service == service }) {
+		return fitness.Unfit
+	}
 	since := max(m.tracker.FailsSince(service), m.peers.suspects[service])
 	if verdict, balanced := m.balancer.WouldServe(service, since); balanced {
 		return verdict

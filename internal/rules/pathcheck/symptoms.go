@@ -131,7 +131,9 @@ func (m *Machine) judgeSymptom(s *symptom) {
 	s.since = v.since
 	for _, f := range m.watch.failures {
 		longHarmless := v.harmlessAt != 0 && f.Since > v.harmlessAt+harmlessFor
-		cleared := longHarmless && m.observer.ServedAt(s.scope, false) > s.since+closeFor
+		servedAt := m.observer.ServedAt(s.scope, false)
+		stillForwards := s.kind == mayHideClients && servedAt > max(s.since, f.Since)+closeFor
+		cleared := longHarmless && servedAt > s.since+closeFor || stillForwards
 		if s.explains(f) && !cleared {
 			s.failures = append(s.failures, f)
 			v.provenAt = max(v.provenAt, s.confirmedAt(f))

@@ -91,14 +91,21 @@ func (m *Machine) isSuspicious() bool {
 	}
 	for service, since := range m.peers.suspects {
 		servedAt := w.servedAt[service]
-		if m.held[service.Addr()] && (servedAt < since || m.now-servedAt > servedLife/2) {
+		lacksClient := servedAt < since || m.now-servedAt > servedLife/2
+		if m.held[service.Addr()] && lacksClient && m.canAfford(since) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(m.symptoms, func(s symptom) bool {
 		seeks := s.kind != ofServer && s.kind != dropsUnseen && s.standing != harmless
-		return seeks && m.holdsAny(s.scope) && (w.thin == 0 || m.now-s.since < vanishedFor)
+		return seeks && m.holdsAny(s.scope) && m.canAfford(s.since)
 	})
+}
+
+// canAfford reports whether a question from some instant is still worth windows without a pause. Under load, each
+// packet pays for them.
+func (m *Machine) canAfford(since time.Duration) bool {
+	return m.watch.thin == 0 || m.now-since < vanishedFor
 }
 
 func (m *Machine) recordWindow(win clients.Window) {

@@ -98,7 +98,7 @@ func (w *worker) actPath(a pathcheck.Action) {
 		go w.examineHost(ctx, cfg, !w.path.examined && w.cfg.Clustered())
 		w.path.examined = true
 	case pathcheck.FindRefusals:
-		go w.findRefusals(ctx, a)
+		go func() { w.loop.Post(pathcheck.RefusalsFound{Asked: a.Clients, Refusals: w.refusals(ctx, a)}) }()
 	case pathcheck.TestPorts:
 		go func() { w.loop.Post(w.testPorts(ctx, cfg, a)) }()
 	case pathcheck.Answer:
@@ -133,9 +133,9 @@ func (w *worker) watchClients(a pathcheck.Watch) {
 	})
 }
 
-func (w *worker) findRefusals(ctx context.Context, a pathcheck.FindRefusals) {
+func (w *worker) refusals(ctx context.Context, a pathcheck.FindRefusals) []pathcheck.Refusal {
 	list, _ := query.Guard(w.cfg.Log, func() ([]pathcheck.Refusal, error) { return refusal.Find(ctx, a), nil })
-	w.loop.Post(pathcheck.RefusalsFound{Asked: a.Clients, Refusals: list})
+	return list
 }
 
 func sendProbe(cfg *config.Config, a pathcheck.SendProbe) pathcheck.Result {
@@ -210,6 +210,6 @@ func (w *worker) testPorts(ctx context.Context, cfg *config.Config, a pathcheck.
 			result.Reached = append(result.Reached, peer.Gateway)
 		}
 	}
-	result.Examined = w.hostChecks(ctx, &named)
+	result.Examined, result.Refusals = w.hostChecks(ctx, &named), w.refusals(ctx, a.Failing)
 	return result
 }

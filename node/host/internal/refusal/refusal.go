@@ -16,6 +16,9 @@ import (
 
 // Find returns the clients that are known to be refused. A client is banned if the address beside it is not refused.
 func Find(ctx context.Context, a pathcheck.FindRefusals) (list []pathcheck.Refusal) {
+	if len(a.Clients) == 0 {
+		return nil
+	}
 	rules, addrs := examine.Firewall(ctx)
 	for _, c := range a.Clients {
 		dropsOf := func(from netip.Addr) []firewall.Drop {
