@@ -38,6 +38,13 @@ func (r Report) reportsLoss() bool {
 	return slices.ContainsFunc(r.Status.Conditions, serving.IsLoss) || slices.ContainsFunc(r.Status.Instances, suspected)
 }
 
+// dropsLarge reports whether a director has answered, and its clients fail because of the MTU.
+func (r Report) dropsLarge() bool {
+	return r.Status != nil && slices.ContainsFunc(r.Status.Conditions, func(c node.Condition) bool {
+		return serving.IsProven(c) && c.Case == fitness.MTU
+	})
+}
+
 // losesPackets reports whether a member's silence can be due to the packet loss that it has announced.
 func (r Report) losesPackets() bool {
 	return r.Loss != nil && !r.Denied && r.Failure != problem.NotListening
@@ -49,7 +56,7 @@ func (s *Status) lossyEnd(r Report, reports []Report) string {
 		return r.Member.Name
 	}
 	for _, own := range reports {
-		if own.Member.Name == s.From && own.reportsLoss() {
+		if own.Member.Name == s.From && (own.reportsLoss() || own.dropsLarge()) {
 			return s.From
 		}
 	}
