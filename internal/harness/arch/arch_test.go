@@ -57,7 +57,7 @@ var layer = map[string][]string{
 		"node/doctor/firewall", "node/host/frame", "node/host/generations", "node/host/judge",
 		"node/host/proc", "node/host/rtnetlink", "node/host/statedir", "vrrp"},
 	"node/host": {"internal/rules/clients", "internal/rules/fitness", "internal/rules/pathcheck", "internal/rules/certexpiry", "internal/program/dropin", "node/announce", "internal/program/scriptpolicy", "internal/program/control", "checker", "checker/probe", "cluster", "cluster/flows", "cluster/holder",
-		"config", "ipvs", "ipvs/connsync", "ipvs/kernel", "node", "node/doctor",
+		"config", "ipvs", "ipvs/connsync", "ipvs/kernel", "node", "node/doctor", "node/doctor/firewall",
 		"node/host/agentx", "node/host/beside", "node/host/bfd", "node/host/clock",
 		"node/host/conffile", "node/host/evidence", "node/host/examine", "node/host/frame",
 		"node/host/generations", "node/host/judge", "node/host/keepalived", "node/host/lookout",
