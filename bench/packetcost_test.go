@@ -1,10 +1,12 @@
 package bench
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
 	"os"
+	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
@@ -55,29 +57,50 @@ var dualStackFile = strings.Replace(costFile, "    virtual_ipaddress {", "    vi
 // kernel's sync daemons. Both have the kernel's default table.
 func BenchmarkPacketCost(b *testing.B) {
 	needInstructionClock(b)
+	b.Run("steady", steadyPacketCost)
+	b.Run("bursts", burstPacketCost)
+}
+
+// By then, the rules that follow a takeover have gone, and a new listener has been noticed.
+const settle = 10 * time.Second
+
+// steadyPacketCost includes the windows in which the owner watches its clients.
+func steadyPacketCost(b *testing.B) {
 	rows := []row{
-		{what: "one forwarded packet", unit: instructions, most: 1.04},
+		{what: "one forwarded packet", unit: instructions, most: 1.02},
+		{what: "one forwarded packet, under firewalld", unit: instructions, most: 1.02},
+	}
+	besideKeepalived(b, costFile, func(who int, f *balancing) {
+		time.Sleep(settle)
+		rows[0].got[who] = f.perSteadyPacket()
+		f.loadFirewalld("d1")
+		time.Sleep(settle)
+		rows[1].got[who] = f.perSteadyPacket()
+	})
+	judge(b, rows)
+}
+
+func burstPacketCost(b *testing.B) {
+	rows := []row{
 		{what: "one forwarded packet, NAT", unit: instructions, most: 1.03},
 		{what: "one forwarded packet, with a local service on the VIP", unit: instructions, most: 1.08},
 		{what: "one forwarded packet, IPv6", unit: instructions, most: 1.10},
 		{what: "one forwarded packet, IPv4 beside an IPv6 VIP", unit: instructions, most: 1.06},
 	}
-	const settle = 10 * time.Second // the rules that follow a takeover have gone, and a new listener has been noticed
 	besideKeepalived(b, costFile+natService, func(who int, f *balancing) {
 		time.Sleep(settle)
-		rows[0].got[who] = f.perPacket(vipAddr, 80, f.sendIPv4)
-		rows[1].got[who] = f.perPacket(vipAddr, 81, f.sendIPv4)
+		rows[0].got[who] = f.perPacket(vipAddr, 81, f.sendIPv4)
 		local, err := f.lab.Host("d1").Listen("tcp", ":443")
 		f.try(err)
 		time.Sleep(settle)
-		rows[2].got[who] = f.perPacket(vipAddr, 80, f.sendIPv4)
+		rows[1].got[who] = f.perPacket(vipAddr, 80, f.sendIPv4)
 		f.try(local.Close())
 	})
 	besideKeepalived(b, dualStackFile, func(who int, f *balancing) {
 		send := f.addIPv6()
 		time.Sleep(settle)
-		rows[3].got[who] = f.perPacket(vip6, 80, send)
-		rows[4].got[who] = f.perPacket(vipAddr, 80, f.sendIPv4)
+		rows[2].got[who] = f.perPacket(vip6, 80, send)
+		rows[3].got[who] = f.perPacket(vipAddr, 80, f.sendIPv4)
 	})
 	judge(b, rows)
 }
@@ -139,11 +162,24 @@ func (f *balancing) addIPv6() func(segment []byte) {
 	}
 }
 
-// perPacket returns the cost of a packet of an established connection, from the client through the owner to the real
-// server. It uses several connections, because hash chains differ.
-func (f *balancing) perPacket(to netip.Addr, port byte, send func(segment []byte)) []float64 {
-	const conns, packets = 50, 30_000
-	before := f.passed(to, port)
+// loadFirewalld gives a director the stock ruleset, which scripts/qemu-test provides, and opens the lab's ports.
+func (f *balancing) loadFirewalld(host string) {
+	const allow = "add rule inet firewalld filter_IN_public_allow "
+	for _, args := range [][]string{{"-j", "-f", "/etc/firewalld.json"}, {allow + "tcp dport { 80, 8377 } accept"},
+		{allow + "udp dport { 53, 8848 } accept"}, {allow + "meta l4proto 112 accept"}} {
+		f.try(f.lab.Host(host).Do(func() error {
+			if out, err := exec.Command("nft", args...).CombinedOutput(); err != nil {
+				return fmt.Errorf("nft %v: %w: %s", args, err, out)
+			}
+			return nil
+		}))
+	}
+	f.try(f.lab.Host(host).Sysctl("net.netfilter.nf_conntrack_checksum", "0")) // the client computes none
+}
+
+// establish opens several connections, because hash chains differ. It returns a function that sends the kth packet.
+func (f *balancing) establish(port byte, send func(segment []byte)) func(k int) {
+	const conns = 50
 	var acks [][]byte
 	for range conns {
 		f.opened++
@@ -153,9 +189,51 @@ func (f *balancing) perPacket(to netip.Addr, port byte, send func(segment []byte
 		acks = append(acks, segment(10_000+f.opened, port, 0x10))
 	}
 	time.Sleep(3 * time.Second) // for neighbour discovery and sync
-	cost := f.cost(packets, func(k int) { send(acks[k%conns]) })
+	return func(k int) {
+		const ackAt, received = 8, 1460
+		ack := acks[k%conns]
+		binary.BigEndian.PutUint32(ack[ackAt:], binary.BigEndian.Uint32(ack[ackAt:])+received)
+		send(ack)
+	}
+}
+
+// perPacket returns the cost of a packet of an established connection, from the client through the owner to the real
+// server.
+func (f *balancing) perPacket(to netip.Addr, port byte, send func(segment []byte)) []float64 {
+	const packets = 30_000
+	before := f.passed(to, port)
+	cost := f.cost(packets, f.establish(port, send))
 	if got := f.passed(to, port) - before; got < packets*passes {
 		f.Fatalf("%s has forwarded %d packets for %v port %d", f.name, got, to, port)
+	}
+	return []float64{cost}
+}
+
+// perSteadyPacket is perPacket as the mean of 20 s at 5,000 packets a second. That is the period of a busy owner's
+// windows, which adapt to the traffic in the 25 s before.
+func (f *balancing) perSteadyPacket() []float64 {
+	const every, batch, warmUp, counted = 250 * time.Millisecond, 1250, 100, 80
+	before, send := f.passed(vipAddr, 80), f.establish(80, f.sendIPv4)
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	play := func(batches int) float64 {
+		deferred, took := f.kernelThreads(softirqThread), 0.0
+		for range batches {
+			<-tick.C
+			took += f.threadTime(func() {
+				for k := range batch {
+					send(k)
+				}
+			})
+		}
+		return (took + float64(f.kernelThreads(softirqThread)-deferred)) / float64(batches*batch)
+	}
+	play(warmUp)
+	cost := play(counted)
+	if got := f.passed(vipAddr, 80) - before; got < (warmUp+counted)*batch {
+		f.Fatalf("%s has forwarded %d packets", f.name, got)
 	}
 	return []float64{cost}
 }
