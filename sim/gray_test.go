@@ -118,7 +118,11 @@ func (r *grayRun) judge(h healed, operators []node.VIPOrder) {
 		hidden := f.fault == grayACL || f.fault == grayAllowList || f.fault == fitness.MTU && r.hidesMTU(now)
 		// Without clients, probes stand for them.
 		harmful := !slices.Contains(grayHarmless, f.fault) || f.fault == grayNoProbes && !r.hasClients
-		hidden = hidden || f.fault == grayNoProbes
+		// A check that fails anyway cannot show a real fault.
+		masked := f.fault == grayFirewall && slices.ContainsFunc(r.injected, func(w grayInjection) bool {
+			return w.fault == grayWrongFinding && w.on.Name == o.Node && w.from < f.from && w.till > f.from
+		})
+		hidden = hidden || f.fault == grayNoProbes || masked
 		return f.on.Name == o.Replaces && f.from < now && f.till > now-grayMemory && harmful && (!f.shared || hidden)
 	})
 	switch {

@@ -48,9 +48,15 @@ func (s *selfTest) proves(now time.Duration) bool {
 	return s.passes >= passesNeeded(s.test) && now-s.passedAt < proofLife
 }
 
-// contrasts reports whether a fault that another director had at an instant was not this director's too. Lost pings
-// can also be the start of an outage that all share, so for them the proof must hold afterwards as well. The instant
-// is kept for that, because on a slow host each test can end after a newer one was reported.
+// mayArriveLate reports whether a finding can be the start of a fault that reaches all directors. That is so for lost
+// pings, and for the host checks, which report a change at once.
+func mayArriveLate(t fitness.Test) bool {
+	return t.Finding == fitness.Loss || !fitness.OfLink(t.Finding) && !t.Service().IsValid()
+}
+
+// contrasts reports whether a fault that another director had at an instant was not this director's too. If it may
+// arrive late, the proof must hold afterwards as well. The instant is kept for that, because on a slow host each test
+// can end after a newer one was reported.
 func (s *selfTest) contrasts(now, seenAt time.Duration) bool {
 	if !s.proves(now) || seenAt <= s.provenAt {
 		return false
@@ -58,7 +64,7 @@ func (s *selfTest) contrasts(now, seenAt time.Duration) bool {
 	if s.sightedAt <= s.provenAt || now-s.sightedAt >= evidenceLife {
 		s.sightedAt = seenAt
 	}
-	return s.test.Finding != fitness.Loss || s.startedAt > s.sightedAt
+	return !mayArriveLate(s.test) || s.startedAt > s.sightedAt
 }
 
 func (s *selfTest) record(now, startedAt time.Duration, v fitness.Verdict) {

@@ -1,6 +1,7 @@
 package pathcheck
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -111,7 +112,7 @@ func (m *Machine) test(q *inquiry, t fitness.Test) fitness.Verdict {
 			return fitness.Untested
 		case g.bad > 0:
 			return fitness.Unfit
-		case fitness.OfLink(t.Finding) && !g.refutes(t.Finding, *o):
+		case g.large.suspects(), fitness.OfLink(t.Finding) && !g.refutes(t.Finding, *o):
 			return fitness.Unknown
 		default:
 			refuted = true
@@ -137,8 +138,10 @@ func (m *Machine) testService(q *inquiry, service netip.AddrPort) fitness.Verdic
 	if verdict, balanced := m.balancer.WouldServe(service, since); balanced {
 		return verdict
 	}
-	filters := func(f Finding) bool {
-		return f.Service == service && !m.isHarmless(symptomKey{f.Check, service.String()})
+	filters := func(f Finding) bool { // the owner may vouch for a finding that has only now begun to matter
+		r := m.records[symptomKey{f.Check, service.String()}]
+		provedBefore := r != nil && r.harmlessAt != 0 && r.harmlessAt+harmlessFor < cmp.Or(since, m.now)
+		return f.Service == service && !provedBefore
 	}
 	mayStart := m.site.notifies // a notify script may start the program
 	deaf := slices.Contains(q.ports.Deaf, service) && !m.isHarmless(symptomKey{listenerSymptom, service.String()})

@@ -43,7 +43,7 @@ func Verdict(clients fitness.ClientState, probes ...fitness.ProbeResult) fitness
 		return fitness.Passed
 	case clients == fitness.ClientsFailing:
 		return fitness.Down
-	case clients == fitness.ClientsInDoubt && rank[best] != fitness.Down:
+	case clients == fitness.ClientsInDoubt: // the next windows will tell
 		return fitness.Pending
 	}
 	return rank[best]

@@ -18,7 +18,7 @@ func TestVerdict(t *testing.T) {
 		{fitness.ClientsServed, probes{fitness.Down, fitness.Down}, fitness.Passed},
 		{fitness.ClientsFailing, probes{fitness.Passed}, fitness.Down},
 		{fitness.ClientsInDoubt, probes{fitness.Passed}, fitness.Pending},
-		{fitness.ClientsInDoubt, probes{fitness.Down}, fitness.Down},
+		{fitness.ClientsInDoubt, probes{fitness.Down}, fitness.Pending},
 		{"", probes{fitness.Down, fitness.Passed}, fitness.Passed},
 		{"", probes{fitness.Down, fitness.Pending}, fitness.Pending},
 		{"", probes{fitness.Down}, fitness.Down},
