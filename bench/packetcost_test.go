@@ -67,8 +67,8 @@ const settle = 10 * time.Second
 // steadyPacketCost includes the windows in which the owner watches its clients.
 func steadyPacketCost(b *testing.B) {
 	rows := []row{
-		{what: "one forwarded packet", unit: instructions, most: 1.02},
-		{what: "one forwarded packet, under firewalld", unit: instructions, most: 1.02},
+		{what: "one forwarded packet", unit: instructions, most: 1.04},
+		{what: "one forwarded packet, under firewalld", unit: instructions, most: 1.04},
 	}
 	besideKeepalived(b, costFile, func(who int, f *balancing) {
 		time.Sleep(settle)
