@@ -77,6 +77,8 @@ type Test struct {
 	Finding string `json:"finding"`
 	// Peer, if set, must answer every ping. Otherwise the probes may have failed because of this host's own link.
 	Peer netip.Addr `json:"peer,omitzero"`
+	// Clients asks the service's owner only whether it serves real clients. Release 0.10 asks that.
+	Clients bool `json:"clients,omitempty"`
 }
 
 // Untested answers a Test that could not be completed, for example after a stall. It says nothing about the host.

@@ -93,6 +93,10 @@ func (m *Machine) answerInquiries() {
 
 // test says whether this host lacks the fault that a test names, and any other that would fail its clients.
 func (m *Machine) test(q *inquiry, t fitness.Test) fitness.Verdict {
+	if t.Clients {
+		served := m.clientState(t.Service()) == fitness.ClientsServed
+		return map[bool]fitness.Verdict{true: fitness.Fit, false: fitness.Unknown}[served]
+	}
 	concerns := func(vips []netip.Addr) bool {
 		isTested := func(a netip.Addr) bool { return slices.Contains(t.Instances, m.site.vips[a].instance) }
 		return vips == nil || slices.ContainsFunc(vips, isTested)
