@@ -260,8 +260,8 @@ func (g *Gateway) countOutage(now time.Duration, s sighting) {
 		return
 	}
 	g.bad++
-	// Heavy loss takes whole samples by chance.
-	lostSample := g.bad == 2 && g.outage == fitness.Gateway && g.manner == pinged
+	// Heavy loss takes whole samples by chance, and more easily the little that a limit leaves of them.
+	lostSample := g.bad == 2 && g.outage == fitness.Gateway && g.manner == pinged && !g.loss.usesSingles()
 	if lostSample && !g.loss.high {
 		g.flaps = append(g.flaps, now)
 	}
