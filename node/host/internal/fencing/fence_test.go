@@ -12,6 +12,7 @@ import (
 )
 
 func TestFenceWithoutDescriptorsDoesNotBlameTheKernel(t *testing.T) {
+	testenv.NeedRoot(t) // for others, the kernel refuses the socket before it looks for a descriptor
 	var f *Fencer
 	testenv.WithoutDescriptors(t, func() { f = New(Host{Log: slog.New(slog.DiscardHandler)}) })
 	unfenced := node.Condition{Kind: node.EventVRRPNoLease, Case: node.CaseUnfenced, Todo: "modprobe"}
