@@ -49,7 +49,7 @@ var siteActions = []siteAction{
 	{"session-loss", reroutes, (*combinedSite).loseSession},
 	{"route-loss", healable, (*combinedSite).loseRoute},
 	{"gateway-loss", healable, (*combinedSite).loseGateway},
-	{"wrong-mtu", healable, grayAction(wrongMTU.limit, (*combinedSite).setWrongMTU)},
+	{"wrong-mtu", healable, (*combinedSite).narrowPort},
 	{"packet-loss", healableWithNftables, grayAction(lossyPort.limit, (*combinedSite).setLossy)},
 	{"closed-port", healable, grayAction(closedPort.limit, (*combinedSite).setPortClosed)},
 	{"switchover", hasPrimary, (*combinedSite).switchOver},

@@ -1,8 +1,11 @@
 package netnstests
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"sync"
 	"time"
 )
 
@@ -65,6 +68,37 @@ func (s *combinedSite) loseRoute(r *rand.Rand) {
 		s.judge.step("wait for the routes to settle", promise{watch: 65 * time.Second}, func() {})
 	}
 	grayAction(lostRoute.limit, (*combinedSite).setRouteLost)(s, r)
+}
+
+// narrowPort adds clients that need full-size packets. The judge's own would not notice, and then nothing may move.
+func (s *combinedSite) narrowPort(r *rand.Rand) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	defer cancel()
+	for _, v := range s.vips() {
+		requests.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(500 * time.Millisecond) {
+				requests.Go(func() { s.echoLarge(ctx, v) })
+			}
+		})
+	}
+	grayAction(wrongMTU.limit, (*combinedSite).setWrongMTU)(s, r)
+}
+
+// echoLarge has a service send back several segments, and gives up after two seconds.
+func (s *combinedSite) echoLarge(ctx context.Context, v siteVIP) {
+	const size, timeout = 4000, 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := s.lab.Host("client").DialContext(ctx, "tcp", v.service().String())
+	if err != nil {
+		return
+	}
+	defer func() { _ = conn.Close() }()
+	_ = conn.SetDeadline(time.Now().Add(timeout))
+	_, _ = fmt.Fprintf(conn, "POST / HTTP/1.0\r\nContent-Length: %d\r\n\r\n%s", size, make([]byte, size))
+	_, _ = io.Copy(io.Discard, conn)
 }
 
 func (s *combinedSite) setRouteLost(d string, on bool) {
