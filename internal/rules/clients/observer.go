@@ -198,8 +198,9 @@ func (o *Observer) succeed(c Client, x outcome) {
 
 func (o *Observer) fail(c Client, x outcome) {
 	h, known := o.served[c]
+	hadAspect, hadReply := known && h.had[x.aspect], known && h.answered
 	switch {
-	case x.result == suspected && (!known || !h.had[x.aspect]), x.result == abandoned && (!known || !h.answered):
+	case x.result == suspected && !hadAspect, x.result == abandoned && !hadReply:
 		return
 	case !known:
 		h = o.stranger(c, x)

@@ -137,7 +137,8 @@ func (l *loss) recordSample(r round) {
 	random := sum.arpLost > 1 || sum.first*firstShare >= sum.lost && (!tight || sum.arpLost > 0)
 	heavy := sum.lost+sum.arpLost >= lossHigh && lossy >= lossyRounds
 	sparesARP := sum.arpSent == lossWindow && sum.arpLost == 0
-	limited := sum.first == 0 && lossy == lossWindow && !random || heavy && sparesARP && !l.persists
+	sparesFirst := sum.first == 0 && lossy == lossWindow && !random
+	limited := sparesFirst || heavy && sparesARP && !l.persists
 	l.high = heavy && random || l.high && sum.lost >= lossLow
 	l.likely = sum.lost >= lossLikely && lossy >= likelyRounds
 	switch {

@@ -78,7 +78,8 @@ func backupRoute(vip, client netip.Addr) (*netlink.Route, error) {
 		return nil, err
 	}
 	for _, r := range rules {
-		plain := r.Mark == 0 && r.IifName == "" && r.OifName == "" && !r.Invert && r.SuppressPrefixlen < 0
+		byAddress := r.Mark == 0 && r.IifName == "" && r.OifName == ""
+		plain := byAddress && !r.Invert && r.SuppressPrefixlen < 0
 		if !plain || r.Dst != nil && !r.Dst.Contains(client.AsSlice()) {
 			continue
 		}

@@ -19,7 +19,7 @@ type Entry struct {
 const firstPause, longestPause = 2 * time.Millisecond, 200 * time.Millisecond
 
 // Ask waits for a fresh answer from a neighbour. The kernel sends the requests, and goes on using its entry
-// meanwhile. If three get no answer, it resolves the address anew, as it does for any stale entry.
+// meanwhile. If three get no answer, it resolves the address again, as it does for any stale entry.
 func Ask(link int, addr netip.Addr, timeout time.Duration) (Entry, error) {
 	request := netlink.Neigh{LinkIndex: link, Family: unix.AF_INET, IP: addr.AsSlice()}
 	if addr.Is6() {

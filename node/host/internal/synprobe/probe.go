@@ -127,7 +127,7 @@ func reservePort(six bool) (port uint16, release func(), err error) {
 }
 
 // locate returns this host's source address for a VIP, and the link-layer address of the VIP or of the
-// gateway that leads to it. A VIP on the link must answer anew, because the cache can outlast its owner.
+// gateway that leads to it. A VIP on the link must answer again, because the cache can outlast its owner.
 func locate(index int, vip netip.Addr) (source netip.Addr, owner *unix.SockaddrLinklayer, err error) {
 	routes, err := netlink.RouteGetWithOptions(vip.AsSlice(), &netlink.RouteGetOptions{OifIndex: index})
 	if err != nil {
