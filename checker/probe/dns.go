@@ -30,7 +30,8 @@ func query(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	return good(fmt.Sprintf("%s: %d answers", about, answers))
 }
 
-// exchange sends a query and waits for a response with its ID (RFC 1035, section 4.1.1). It skips other datagrams.
+// exchange sends a query and waits for a response with a whole header and the query's ID (RFC 1035, section 4.1.1).
+// It skips other datagrams.
 func exchange(ctx context.Context, c *config.Check, m *dns.Msg) (code, answers int, err error) {
 	question, err := m.Pack()
 	if err != nil {
@@ -41,7 +42,7 @@ func exchange(ctx context.Context, c *config.Check, m *dns.Msg) (code, answers i
 		return 0, 0, err
 	}
 	defer hangUp()
-	var head [8]byte // ID, flags, QDCOUNT, ANCOUNT
+	var head [12]byte // ID, flags, and the numbers of questions, answers and other records
 	for {
 		n, err := conn.Read(head[:])
 		if err != nil {

@@ -113,6 +113,30 @@ func TestDNS(t *testing.T) {
 	}
 }
 
+// TestDNSRunts: the server sends the start of a good response, and then SERVFAIL. Only a whole header counts.
+func TestDNSRunts(t *testing.T) {
+	for length := 1; length <= 13; length++ {
+		conn, err := net.ListenPacket("udp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		go func() {
+			b := make([]byte, 512)
+			if n, from, err := conn.ReadFrom(b); err == nil {
+				b[2] |= 0x80
+				_, _ = conn.WriteTo(b[:length], from)
+				b[3] |= dns.RcodeServerFailure
+				_, _ = conn.WriteTo(b[:n], from)
+			}
+		}()
+		r := run(t, conn.LocalAddr().(*net.UDPAddr).AddrPort(), "DNS_CHECK {\nconnect_timeout 60\n}")
+		if r.OK != (length >= 12) {
+			t.Errorf("%d bytes: %v, %s", length, r.OK, r.Detail)
+		}
+	}
+}
+
 // TestDatagram shows a UDP_CHECK: silence is good unless a reply is asked for, a closed port never
 // is.
 func TestDatagram(t *testing.T) {
