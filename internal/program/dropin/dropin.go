@@ -85,10 +85,12 @@ func PIDPath(process, namespace, instance string) string {
 }
 
 // Inherits reports whether scripts get a variable, given as NAME=value, of the daemon's environment. As
-// under keepalived they get all, except those that are addressed to the daemon itself.
+// under keepalived they get all, except those that are addressed to the daemon itself, and those that change
+// how a program is loaded or a shell splits words.
 func (d Daemon) Inherits(variable string) bool {
-	for _, own := range []string{"QUORATE_", "CLUSTERD_", "NOTIFY_SOCKET=", "WATCHDOG_"} {
-		if strings.HasPrefix(variable, own) {
+	for _, withheld := range []string{"QUORATE_", "CLUSTERD_", "NOTIFY_SOCKET=", "WATCHDOG_",
+		"LD_LIBRARY_PATH=", "LD_PRELOAD=", "IFS="} {
+		if strings.HasPrefix(variable, withheld) {
 			return false
 		}
 	}
