@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/user"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
@@ -217,8 +215,23 @@ func (p *pipe) open() error {
 		_ = unix.Close(fd)
 		return fail(errors.New("the path exists but is not a named pipe: remove it or use another path"))
 	}
+	if !p.mayBelongTo(st.Uid) {
+		_ = unix.Close(fd)
+		return fail(fmt.Errorf("the named pipe belongs to another user (UID %d): remove it, or write that "+
+			"user's name after the path; then reload", st.Uid))
+	}
 	p.fd = fd
 	return nil
+}
+
+// mayBelongTo reports whether a user may own the pipe. The owner can feed lines to the pipe's script, and anybody
+// can create a pipe in a directory such as /tmp.
+func (p *pipe) mayBelongTo(uid uint32) bool {
+	if uid == 0 || int(uid) == os.Geteuid() {
+		return true
+	}
+	owner, err := spawn.Credential(config.Command{User: p.cfg.User}, spawn.Identity{})
+	return err == nil && owner != nil && owner.Uid == uid
 }
 
 // inPlace reports whether the pipe is open and its path still leads to it.
@@ -229,21 +242,11 @@ func (p *pipe) inPlace() bool {
 }
 
 func chownTo(fd int, name, group string) error {
-	u, err := user.Lookup(name)
-	if err != nil {
+	owner, err := spawn.Credential(config.Command{User: name, Group: group}, spawn.Identity{})
+	if owner == nil {
 		return err
 	}
-	gid := u.Gid
-	if group != "" {
-		g, err := user.LookupGroup(group)
-		if err != nil {
-			return err
-		}
-		gid = g.Gid
-	}
-	un, err1 := strconv.Atoi(u.Uid)
-	gn, err2 := strconv.Atoi(gid)
-	return errors.Join(err1, err2, unix.Fchown(fd, un, gn))
+	return unix.Fchown(fd, int(owner.Uid), int(owner.Gid))
 }
 
 func (p *pipe) close() {

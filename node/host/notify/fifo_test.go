@@ -1,13 +1,18 @@
 package notify
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"quorate/config"
+	"quorate/internal/harness/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/spawn"
@@ -62,5 +67,36 @@ func TestFifoRestart(t *testing.T) {
 			await("new", after+write(100, 150))
 			await("old", before)
 		})
+	}
+}
+
+// TestFifoOwners: a pipe that exists is used only if it belongs to root or to the pipe's configured user.
+func TestFifoOwners(t *testing.T) {
+	testenv.NeedRoot(t)
+	const nobody, stranger = 65534, 54321
+	for _, owner := range []int{0, nobody, stranger} {
+		for _, user := range []string{"", "root", "nobody", "65534"} {
+			path := filepath.Join(t.TempDir(), "fifo")
+			hosttest.Must(t, unix.Mkfifo(path, 0o666))
+			hosttest.Must(t, os.Chown(path, owner, -1))
+			reader, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK, 0)
+			hosttest.Must(t, err)
+			var trouble error
+			started := false
+			f := &Fifos{Trouble: func(_ string, err error) { trouble = errors.Join(trouble, err) },
+				Start: func(config.Command, []string) (*spawn.Process, error) {
+					started = true
+					return nil, nil
+				}}
+			f.Configure([]config.Fifo{{Path: config.Value[string]{V: path}, User: user, Script: &config.Command{}}})
+			f.Write(node.Notify{Kind: "INSTANCE", Name: "V", State: "MASTER"})
+			n, _ := unix.Read(reader, make([]byte, 100))
+			f.Close()
+			_ = unix.Close(reader)
+			used := owner == 0 || owner == nobody && user != "" && user != "root"
+			if n > 0 != used || started != used || trouble == nil != used {
+				t.Errorf("owner %d, user %q: read %d bytes, script started: %v, %v", owner, user, n, started, trouble)
+			}
+		}
 	}
 }

@@ -60,6 +60,11 @@ func (o *Notifiers) Configure(c *config.Config, clustered bool, pipes ...config.
 	o.Scripts.SetIdentity(spawn.IdentityOf(g))
 	o.Scripts.SetNotifyTimeout(g.NotifyScriptTimeout.V)
 	o.Scripts.SetInOrder(g.NotifyInOrder.V)
+	for k := range pipes { // as in keepalived, a pipe belongs to the default user of scripts
+		if p := &pipes[k]; p.User == "" {
+			p.User, p.Group = spawn.IdentityOf(g).User, g.ScriptGroup.V
+		}
+	}
 	o.fifos.Configure(pipes)
 	if o.mails = !clustered || c.Cluster.Mail.V == config.MailEach; !o.mails {
 		g.NotificationEmail = nil
