@@ -64,8 +64,12 @@ func TestVMAC(t *testing.T) {
 		}, func() string { return fmt.Sprint(run("ip neigh show"), log) })
 	}
 	conf("use_vmac")
+	hosttest.Must(t, netlink.LinkSetGroup(v0, 7))
 	c := start()
 	vm := has("vrrp.51")
+	if vm != nil && vm.Attrs().Group != 7 {
+		t.Errorf("the link group is %d, but that of the parent is 7", vm.Attrs().Group)
+	}
 	if m, ok := vm.(*netlink.Macvlan); !ok || m.HardwareAddr.String() != mac ||
 		m.ParentIndex != v0.Attrs().Index ||
 		m.Mode != netlink.MACVLAN_MODE_PRIVATE {

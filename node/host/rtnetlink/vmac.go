@@ -157,6 +157,7 @@ func makeVMAC(v node.VMAC, reports *reportFilters) error {
 	if is == nil {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name, attrs.ParentIndex = v.Name, parent.Attrs().Index
+		attrs.Group = parent.Attrs().Group // so that firewall rules for the parent's group match
 		if v.Group != "" {
 			if attrs.Group, err = iprouteNumber("group", v.Group); err != nil {
 				return fail(fmt.Errorf("group %w", err))
