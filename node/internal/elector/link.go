@@ -190,9 +190,10 @@ func (e *Elector) sourcesOn(iface string) []netip.Addr {
 	return slices.Compact(list)
 }
 
-// source returns the address that an instance sends from: the configured one, or the interface's first
-// IPv4 or link-local IPv6 address that is not a VIP. The kernel lists a VIP first if the primary address
-// was removed and added again. If there is no other, it is an address owner's own VIP (RFC 9568 6.1).
+// source returns the address that an instance sends from: the configured one, or the interface's oldest
+// IPv4 or link-local IPv6 address that is not a VIP. The kernel's order decides only between addresses of the
+// same age, because it lists a new link-local address first, and peers know this router by its source. If there
+// is no other, it is an address owner's own VIP (RFC 9568 6.1).
 func (e *Elector) source(i *instance) netip.Addr {
 	l := e.links[i.cfg.Interface.V]
 	if set, ok := i.configuredSource(); ok {
@@ -206,10 +207,15 @@ func (e *Elector) source(i *instance) netip.Addr {
 		list = l.Addrs6
 	}
 	usable := func(a netip.Addr) bool { return a.Is4() || a.IsLinkLocalUnicast() }
+	var oldest netip.Addr
 	for _, p := range list {
-		if usable(p.Addr()) && !e.isVIP(l.Name, p.Addr()) {
-			return p.Addr()
+		older := !oldest.IsValid() || l.seen[p.Addr()] < l.seen[oldest]
+		if older && usable(p.Addr()) && !e.isVIP(l.Name, p.Addr()) {
+			oldest = p.Addr()
 		}
+	}
+	if oldest.IsValid() {
+		return oldest
 	}
 	for _, p := range list {
 		owns := func(o *instance) bool { return o.cfg.Interface.V == l.Name && o.owns(place{l.Name, p.Addr()}) }
