@@ -23,6 +23,7 @@ func globalRules() []rule {
 	const G = "global_defs"
 	globalExtraIf := extraIf(func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPExtra },
 		func(d *decoder) *bool { return &d.cfg.Global.GARPExtraAll })
+	flushOnStop := optionalWord("all", func(d *decoder) *Value[string] { return &d.cfg.Global.LVSFlushOnStop }, "VS")
 	rules := []rule{
 		{block: "", keyword: G, open: func(*decoder, *syntax.Stmt) bool { return true }},
 		{block: G, keyword: "nftables", args: 1, set: func(d *decoder, s *syntax.Stmt) {
@@ -151,6 +152,15 @@ func globalRules() []rule {
 			set: command(func(d *decoder) **Command { return &d.cfg.Global.VRRPNotifyFifo.Script })},
 		{block: G, keyword: "lvs_notify_fifo_script", args: anyWords,
 			set: command(func(d *decoder) **Command { return &d.cfg.Global.LVSNotifyFifo.Script })},
+		{block: G, keyword: "fifo_write_vrrp_states_on_reload",
+			set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.FifoStatesOnReload })},
+		{block: G, keyword: "state_dump_file", args: 1,
+			set: text("path", func(d *decoder) *Value[string] { return &d.cfg.Global.StateDumpFile })},
+		{block: G, keyword: "json_version", args: 1,
+			set: integer(1, 2, func(d *decoder) *Value[int] { return &d.cfg.Global.JSONVersion })},
+		{block: G, keyword: "lvs_flush", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.LVSFlush })},
+		{block: G, keyword: "lvs_flush_on_stop", args: 1, set: flushOnStop},
+		{block: G, keyword: "lvs_flush_onstop", args: 1, set: flushOnStop},
 		{block: G, keyword: "lvs_sync_daemon", args: anyWords, set: syncDaemon},
 		{block: G, keyword: "lvs_timeouts", args: anyWords, set: lvsTimeouts},
 		{block: G, keyword: "include_check", args: anyWords, set: includeCheck},

@@ -1,7 +1,9 @@
 package config
 
 import (
+	"cmp"
 	"net/netip"
+	"path"
 	"reflect"
 	"slices"
 	"time"
@@ -128,6 +130,23 @@ type Global struct {
 	// NotifyInOrder makes each notify script wait for the end of the previous one. keepalived has no such keyword.
 	NotifyInOrder Value[bool]
 	LinkDelays    []LinkDelay // interface_up_down_delays
+
+	FifoStatesOnReload Value[bool] `json:",omitzero"` // fifo_write_vrrp_states_on_reload
+	LVSFlush           Value[bool] `json:",omitzero"`
+	// LVSFlushOnStop is "all", or "VS" for only the configured virtual servers.
+	LVSFlushOnStop Value[string] `json:",omitzero"`
+	StateDumpFile  Value[string] `json:",omitzero"` // see StateDumpPath
+	JSONVersion    Value[int]    `json:",omitzero"`
+}
+
+// StateDumpPath returns the file that SIGUSR1 writes. As in keepalived, a state_dump_file that ends in a slash
+// names only the directory, and a relative one only the file in tmp.
+func (g *Global) StateDumpPath(tmp string) string {
+	dir, name := path.Split(g.StateDumpFile.V)
+	if !path.IsAbs(dir) {
+		dir = tmp
+	}
+	return path.Join(dir, cmp.Or(name, "keepalived.data"))
 }
 
 // LinkDelay is a line of interface_up_down_delays: how long a change of a link must last before it

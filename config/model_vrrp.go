@@ -97,6 +97,9 @@ func (i *Instance) eachAddress(yield func(*Address) bool) {
 	}
 }
 
+// LacksPeers reports whether unicast_fault_no_peer keeps the instance in FAULT.
+func (i *Instance) LacksPeers() bool { return i.UnicastFaultNoPeer.V && len(i.UnicastPeers) == 0 }
+
 // Has reports whether the instance has a virtual address.
 func (i *Instance) Has(vip netip.Addr) bool {
 	return slices.ContainsFunc(i.Addresses(), func(a Address) bool { return a.Prefix.Addr() == vip })

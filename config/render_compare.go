@@ -16,6 +16,7 @@ import (
 func (x *crossCheck) mixed(name string, all []placed) {
 	var uni, multi, lines, lacking []string
 	var first Peer
+	all = slices.DeleteFunc(slices.Clone(all), func(p placed) bool { return p.LacksPeers() }) // it sends nothing
 	for _, p := range all {
 		if len(p.UnicastPeers) == 0 {
 			multi = append(multi, p.node)

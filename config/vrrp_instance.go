@@ -148,7 +148,7 @@ func closeInstance(d *decoder, s *syntax.Stmt) {
 		missing("virtual_router_id",
 			"add: virtual_router_id NUMBER (1 to 255, the same on all directors, unique on this network)")
 	}
-	if !i.Interface.Set && len(i.UnicastPeers) == 0 {
+	if !i.Interface.Set && len(i.UnicastPeers) == 0 && !i.LacksPeers() {
 		missing("interface", `add "interface NAME" to set the interface that carries the adverts`)
 	}
 	if len(i.VIPs)+len(i.ExcludedVIPs) == 0 {

@@ -295,7 +295,16 @@ func (d *decoder) finishRouter(i *Instance) {
 	}
 	def(&i.Accept, !i.Strict.V || i.Priority.V == 255)
 
-	if at := i.emptyPeers; at.Line > 0 && len(i.UnicastPeers) == 0 {
+	if i.TimerExpiredBackup.Set && !i.NoPreempt.V {
+		d.Warnf(i.TimerExpiredBackup.Pos, "ignored", "timer_expired_backup", "add nopreempt, with state BACKUP",
+			"timer_expired_backup is ignored without nopreempt, as in keepalived")
+		i.TimerExpiredBackup.V = 0
+	}
+	if i.LacksPeers() {
+		d.Warnf(i.UnicastFaultNoPeer.Pos, "fault-no-peer", "unicast_fault_no_peer",
+			"list the other directors' addresses in unicast_peer",
+			"vrrp_instance %s has no unicast peer, so it stays in FAULT, as in keepalived", i.Name)
+	} else if at := i.emptyPeers; at.Line > 0 && len(i.UnicastPeers) == 0 {
 		d.Warnf(at, "no-unicast-peer", "unicast_peer",
 			"list the other directors' addresses; delete the block only if all directors use multicast",
 			"unicast_peer is empty, so vrrp_instance %s uses multicast and ignores unicast adverts "+

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"quorate/internal/harness/lab"
+	"quorate/internal/harness/testenv"
+	"quorate/node/host/supervisor"
 )
 
 // TestIPVSBesideKeepalived covers daemons that share one kernel's IPVS table.
@@ -21,6 +23,7 @@ func TestIPVSBesideKeepalived(t *testing.T) {
 	}
 	t.Run("take over", takeOverServices)
 	t.Run("one namespace", balancersInOneNamespace)
+	t.Run("flush", flushesBesideKeepalived)
 }
 
 // balancedServer is a real_server block with both notify scripts.
@@ -62,7 +65,7 @@ func takeOverServices(t *testing.T) {
 	w.check(os.Chmod(script, 0o755))
 	const check = "TCP_CHECK {\n connect_port 80\n connect_timeout 10\n }"
 	rs1, rs2, dead := balancedServer(221, 80, check), balancedServer(222, 80, check), balancedServer(231, 80, check)
-	const head = "global_defs {\n script_user root\n}\n"
+	const head = "global_defs {\n script_user root\n lvs_flush_on_stop\n}\n"
 	web := balancedService(80, "", rs1, rs2, dead)
 	alpha := balancedService(81, "alpha\n omega\n inhibit_on_failure", balancedServer(221, 81, check),
 		balancedServer(231, 81, check))
@@ -239,4 +242,70 @@ func balancersInOneNamespace(t *testing.T) {
 	}
 	stays.stop()
 	w.tableIs(5*time.Second, "d1")
+}
+
+// flushesBesideKeepalived: lvs_flush and lvs_flush_on_stop delete a foreign service at a start and a stop, as
+// under keepalived, and at no other time.
+func flushesBesideKeepalived(t *testing.T) {
+	w := newWorld(t, "d1")
+	conf := func(weight int) string {
+		return fmt.Sprintf("global_defs {\n lvs_flush\n lvs_flush_on_stop\n}\nvirtual_server %s 80 {\n lb_algo rr\n"+
+			" lb_kind DR\n protocol TCP\n real_server 192.168.2.221 80 {\n weight %d\n }\n}\n", vip, weight)
+	}
+	const foreign = "-A -t 192.0.2.9:9 -s rr"
+	ipvsadm, _ := testenv.Find("ipvsadm")
+	addForeign := func() { w.shellOn("d1", ipvsadm+" "+foreign) }
+	expect := func(weight int, more ...string) {
+		t.Helper()
+		w.tableIs(10*time.Second, "d1", append(more, fmt.Sprintf("-A -t %s:80 -s rr", vip),
+			fmt.Sprintf("-a -t %s:80 -r 192.168.2.221:80 -g -w %d", vip, weight))...)
+	}
+	for _, ours := range []bool{false, true} {
+		addForeign()
+		d := w.embed("d1", "lb", ours, conf(1))
+		expect(1)
+		addForeign()
+		d.stop()
+		w.tableIs(5*time.Second, "d1")
+	}
+
+	d := w.embed("d1", "lb", false, conf(1))
+	expect(1)
+	addForeign()
+	theirs := d.read("pid")
+	w.start("d1", w.keepalivedProgram(true), "--take-over", "-nl", "-f", d.dir+".conf", "-p", d.dir+"/pid",
+		"-c", d.dir+"/checker")
+	w.eventually(5*time.Second, "the new daemon runs", func() string {
+		if now := d.read("pid"); now == theirs || now == "" {
+			return "it contains " + now
+		}
+		return lacks(w.logOf("d1"), "keepalived maintains 1 IPVS service")
+	})
+	w.shellOn("d1", program(w, "clusterctl")+" take-over --daemon "+d.dir+"/pid")
+	expect(1, foreign)
+	replaceWorker := func(end func()) func() {
+		return func() {
+			old := d.read("checker")
+			end()
+			w.eventually(10*time.Second, "a new checker worker runs", func() string {
+				if now := d.read("checker"); now == old || now == "" {
+					return "the PID file contains " + now
+				}
+				return ""
+			})
+		}
+	}
+	for k, step := range []func(){
+		func() {},
+		replaceWorker(func() { w.shellOn("d1", "kill -KILL "+d.read("checker")) }),
+		replaceWorker(func() { d.signal(supervisor.SignalUpgrade) }),
+	} {
+		step()
+		w.write("lb.conf", conf(k+2)) // the new weight shows that the worker has programmed the table
+		w.eventually(10*time.Second, "the reload takes effect", func() string {
+			d.signal(syscall.SIGHUP)
+			return lacks(w.table("d1"), fmt.Sprintf("-w %d", k+2))
+		})
+		expect(k+2, foreign)
+	}
 }

@@ -65,7 +65,7 @@ func (d *director) electorVerb(c *command) bool {
 			}
 		}
 		if !c.HasArg("forgetful") { // like release 25d85773
-			ev.Leases, ev.Scripts = d.leases, d.e.Scripts()
+			ev.Leases, ev.Scripts, ev.HadBackups = d.leases, d.e.Scripts(), len(d.e.Backups()) > 0
 		}
 		d.e = NewElector()
 		d.e.Step(d.now, ev)

@@ -50,6 +50,7 @@ type Instance struct {
 
 	advertHeard timer // the last advert of any other MASTER
 	announced   timer // the last announcement of this router
+	advertSent  timer // the last advert of this router
 
 	group      *SyncGroup // nil if it is in none
 	groupFault string     // another member is in FAULT
@@ -217,6 +218,9 @@ func (i *Instance) StepCause(now time.Duration, ev Event, cause uint64) {
 // process was busy still keeps a BACKUP from taking over.
 func (i *Instance) Step(now time.Duration, ev Event) {
 	i.now = max(i.now, now)
+	if i.expired(i.now) {
+		i.stepDownExpired()
+	}
 	switch e := ev.(type) {
 	case Tick:
 	case Receive:

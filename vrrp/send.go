@@ -115,6 +115,7 @@ func (i *Instance) seal(d *dialect, b []byte) {
 
 // sendAdvert pushes the advert, which is encoded only when something in it changed.
 func (i *Instance) sendAdvert() {
+	i.advertSent.set(i.now)
 	for _, d := range i.others {
 		if d.spoken {
 			i.sendAs(d)

@@ -98,6 +98,7 @@ func (g *SyncGroup) Members() []*Instance { return g.members }
 // See also Shutdown.
 func (g *SyncGroup) Step(now time.Duration, member int, ev Event, cause uint64) {
 	g.begin(cause)
+	g.stepDownExpired(now)
 	g.stepMember(now, member, ev)
 	g.sync(now)
 }
@@ -105,6 +106,7 @@ func (g *SyncGroup) Step(now time.Duration, member int, ev Event, cause uint64) 
 // Tick steps every member whose deadline has come.
 func (g *SyncGroup) Tick(now time.Duration, cause uint64) {
 	g.begin(cause)
+	g.stepDownExpired(now)
 	for k, m := range g.members {
 		if at, ok := m.Deadline(); ok && at <= now {
 			g.stepMember(now, k, Tick{})

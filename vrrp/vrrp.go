@@ -190,6 +190,9 @@ type Config struct {
 	// as BACKUP, look at the address list only when the sender changes (skip_check_adv_addr)
 	SkipCheckAddrs     bool
 	OwnerIgnoreAdverts bool // with priority 255, take no notice of others (owner_ignore_adverts)
+	// TimerExpiredBackup is the highest priority of the other routers. A MASTER that was stalled for long enough
+	// that such a router has taken over becomes BACKUP (timer_expired_backup). 0 = it stays MASTER.
+	TimerExpiredBackup uint8
 }
 
 // Peer is a unicast_peer line.

@@ -210,6 +210,7 @@ var fieldKeywords = map[string]string{
 	"Headers": "http_header", "Webhooks": "webhook", "Proxy": "proxy_protocol", "Command": "script",
 	"DeadIntervals": "dead_interval", "URLs": "url", "Codes": "status_code",
 	"Communities": "community", "NextHops": "next_hop",
+	"FifoStatesOnReload": "fifo_write_vrrp_states_on_reload", "DelayAfterBoot": "vrrp_delay_after_boot",
 }
 
 // keywordOf turns a field name into the keyword it was read from: AdvertInt is advert_int.

@@ -55,7 +55,14 @@ func vrrpProcess(path string, runDir ...string) int {
 	if os.Getenv(detailEnv) != "" {
 		opt.Level = slog.LevelDebug
 	}
-	err := RunVRRP(ctx, VRRPConfig{Node: "lb", RunDir: strings.Join(runDir, ""),
+	hangUps, reload := make(chan os.Signal, 1), make(chan struct{})
+	signal.Notify(hangUps, syscall.SIGHUP)
+	go func() {
+		for range hangUps {
+			reload <- struct{}{}
+		}
+	}()
+	err := RunVRRP(ctx, VRRPConfig{Node: "lb", RunDir: strings.Join(runDir, ""), Reload: reload,
 		Logger: slog.New(slog.NewTextHandler(os.Stdout, opt)),
 		Load:   func() (*config.Config, int64, error) { c, err := parse(path); return c, 0, err }})
 	if err != nil {

@@ -81,7 +81,7 @@ func (o *operator) opening(cluster bool) string {
 		if !cluster {
 			b.WriteString(directive("conf " + m.name + "\n" + m.text))
 		}
-		late = max(late, m.conf.Global.StartupDelay.V)
+		late = max(late, m.conf.Global.StartupDelay.V, m.conf.Global.DelayAfterBoot.V)
 	}
 	return b.String() + directive(runs(settle+late)...)
 }

@@ -21,14 +21,10 @@ type Feature struct {
 var Features = []*Feature{
 	{Name: "yes", Done: true},
 	{Name: "vrf", Why: "the instance's sockets are not bound to the VRF; set \"interface\" to a member of the VRF"},
-	{Name: "fault-no-peer", Why: "an instance without unicast peers always falls back to multicast"},
 	{Name: "native-ipv6", Never: true, Why: "the VIPs determine whether an instance uses IPv4 or IPv6"},
 	{Name: "vmac-notify", Why: "quorate never sends the extra netlink notification for a VMAC's base interface"},
-	{Name: "boot-delay", Why: "VRRP does not wait after boot; use vrrp_startup_delay"},
 	{Name: "bfd-consumer", Never: true,
 		Why: "a bfd_instance always reports to both track_bfd and BFD_CHECK"},
-	{Name: "timer-expired", Never: true,
-		Why: "after a stall, the owner stays MASTER unless another director has won the election"},
 	{Name: "link-polling", Never: true, Why: "quorate never polls links; it relies on the " +
 		"kernel's link notifications"},
 	{Name: "iptables", Never: true, Why: "quorate does not use iptables; it implements no_accept in its " +
@@ -36,13 +32,10 @@ var Features = []*Feature{
 	{Name: "nft-ifindex", Never: true, Why: "quorate's firewall rules match only addresses, so they never " +
 		"refer to an interface"},
 	{Name: "nft-ipvs", Never: true, Why: "quorate never sets firewall marks for a virtual_server_group"},
-	{Name: "fifo-on-reload", Why: "after a reload, only state changes are written to the notify FIFOs"},
 	{Name: "snmp-rfc", Why: "only KEEPALIVED-MIB is served; use enable_snmp_vrrp"},
 	{Name: "snmp-age", Never: true, Why: "the SNMP cache time for service statistics is fixed at 5 seconds"},
 	{Name: "snmp-name", Why: "SNMP identifies virtual and real servers by address, not by snmp_name"},
 	{Name: "dbus", Never: true, Why: "D-Bus is not supported; use clusterd's API"},
-	{Name: "lvs-flush", Never: true, Why: "quorate updates its IPVS services in place, so it does not " +
-		"flush the table"},
 	{Name: "fast-recovery", Never: true, Why: "a check always fetches all of its URLs, with no delay between them"},
 	{Name: "tls-compliant", Never: true, Why: "a check always sends close_notify"},
 	{Name: "regex-stack", Never: true, Why: "the stack for regex matching grows automatically, up to a fixed limit"},
@@ -59,9 +52,8 @@ var Features = []*Feature{
 	{Name: "stop-time", Never: true, Why: "clusterd always gives its child processes 5 seconds to stop"},
 	{Name: "symlink-paths", Never: true, Why: "quorate always keeps symbolic links in a script's path; it " +
 		"resolves them only for its security checks"},
-	{Name: "dump-files", Never: true,
-		Why: "dump files (SIGUSR1, SIGUSR2, SIGRTMIN+2) are always written to TMPDIR, with the names and " +
-			"formats of keepalived 2.2.7"},
+	{Name: "dump-files", Never: true, Why: "keepalived ignores this keyword too; the file is written to TMPDIR"},
+	{Name: "dump-instance", Why: "the name of a dump file never includes the instance or the namespace"},
 	{Name: "random-seed", Never: true, Why: "${_RANDOM} is always seeded with the director's name, so a " +
 		"reload gives the same values"},
 	{Name: "checked-first", Never: true,

@@ -40,15 +40,12 @@ var resolvedByParser = map[string]string{
 // unsupported are fields without an effect. The value is the keyword, which docs/reference/keywords.md must not list as
 // supported. Package config tests that such a keyword causes a warning.
 var unsupported = map[string]string{
-	"BFD.ForChecker":              "checker",
-	"BFD.ForVRRP":                 "vrrp",
-	"Global.DelayAfterBoot":       "vrrp_delay_after_boot",
-	"HTTPCheck.FastRecovery":      "fast_recovery",
-	"HTTPCheck.TLSCompliant":      "tls_compliant",
-	"Instance.TimerExpiredBackup": "thread_timer_expired",
-	"Instance.UnicastFaultNoPeer": "unicast_fault_no_peer",
-	"URL.Stack":                   "regex_stack",
-	"VMAC.Netlink":                "netlink_notify_msg",
+	"BFD.ForChecker":         "checker",
+	"BFD.ForVRRP":            "vrrp",
+	"HTTPCheck.FastRecovery": "fast_recovery",
+	"HTTPCheck.TLSCompliant": "tls_compliant",
+	"URL.Stack":              "regex_stack",
+	"VMAC.Netlink":           "netlink_notify_msg",
 }
 
 // A keyword that is parsed into a field which nothing reads is silently ignored.

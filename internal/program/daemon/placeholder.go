@@ -11,8 +11,11 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"quorate/config"
 	"quorate/internal/program/dropin"
 	"quorate/node/host"
+	"quorate/node/host/conffile"
+	"quorate/node/host/keepalived"
 	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
@@ -116,12 +119,24 @@ func (s *settings) relayDump(sig syscall.Signal, log *slog.Logger) {
 	}
 	for ; time.Since(asked) < 2*time.Second; time.Sleep(10 * time.Millisecond) {
 		if text, err := os.ReadFile(from); err == nil {
-			if err := replaceDump(filepath.Join(os.TempDir(), name), text, s.dumpMode(from)); err != nil {
+			if err := dropin.WriteDump(s.dumpPath(name), text, s.dumpMode(from)); err != nil {
 				log.Warn("Cannot write "+name, "error", err)
 			}
 			return
 		}
 	}
+}
+
+// dumpPath returns where keepalived would write a dump. It obeys the state_dump_file of this host's own file.
+func (s *settings) dumpPath(name string) string {
+	if name == keepalived.Data.String() {
+		id, _ := s.nodeName() // without a name, only the conditional lines are missed
+		opt := config.Options{ConfigID: id, Outline: true}
+		if c, _ := config.ParseAsKeepalived(s.file, conffile.Source{}, opt); c != nil {
+			return c.Global.StateDumpPath(os.TempDir())
+		}
+	}
+	return filepath.Join(os.TempDir(), name)
 }
 
 // dumpMode returns the mode of a relayed dump: by --umask, or else as the member has written it.
@@ -133,21 +148,4 @@ func (s *settings) dumpMode(original string) os.FileMode {
 		return info.Mode().Perm()
 	}
 	return 0o600
-}
-
-// replaceDump closes the file after the rename, because readers wait for inotify's IN_CLOSE_WRITE under its name.
-func replaceDump(path string, text []byte, mode os.FileMode) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Chmod(mode)); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-	}
-	return err
 }

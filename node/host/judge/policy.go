@@ -78,6 +78,9 @@ func refusals(e Errands, p *scriptpolicy.Policy, refuse func(pos config.Pos, key
 	writes(g.NotifyFifo.Path, "notify_fifo")
 	writes(g.VRRPNotifyFifo.Path, "vrrp_notify_fifo")
 	writes(g.LVSNotifyFifo.Path, "lvs_notify_fifo")
+	if g.StateDumpFile.Set {
+		writes(config.Value[string]{V: g.StateDumpPath("/tmp"), Pos: g.StateDumpFile.Pos}, "state_dump_file")
+	}
 	if g.SNMP.Socket.V != "" {
 		add(g.SNMP.Socket.Pos, "snmp_socket", SNMPSocket(g.SNMP.Socket.V, p))
 	}

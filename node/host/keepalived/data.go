@@ -46,6 +46,11 @@ func either(b bool, yes, no string) string {
 
 func seconds(d time.Duration) int { return int(d / time.Second) }
 
+// scriptTime has three decimals, unless it is a whole number of seconds.
+func scriptTime(d time.Duration) string {
+	return strings.TrimSuffix(fmt.Sprintf("%.3f", d.Seconds()), ".000")
+}
+
 // wantState is the state that an instance is heading for, which is never INIT or FAULT.
 func wantState(d node.Detail) string { return either(d.Status.State == "MASTER", "MASTER", "BACKUP") }
 
@@ -122,6 +127,7 @@ func (f dataFile) instance(d node.Detail) {
 	if o.Version == 2 {
 		f.line("Authentication type = %s", []string{"none", "SIMPLE_PASSWORD", "IPSEC_AH"}[max(o.AuthType, 0)])
 	}
+	f.signing(c.AuthHMAC)
 	f.list(fmt.Sprintf("Virtual IP (%d):", len(o.VIPs)), o.VIPs)
 	f.list("Virtual IP Excluded :", o.EVIPs)
 	var peers, interfaces []string
@@ -146,6 +152,20 @@ func (f dataFile) instance(d node.Detail) {
 		}
 	}
 	f.line("Notify priority changes = %t", c.NotifyPriority.V)
+}
+
+// signing describes an auth_hmac block, without its keys. h may be nil.
+func (f dataFile) signing(h *config.AuthHMAC) {
+	if h == nil {
+		return
+	}
+	f.line("Authentication extension = HMAC-SHA256-128")
+	if !h.Cluster { // the keys of sign_adverts are not in the configuration
+		f.line("  Keys = %d, active key id = %d", len(h.Keys), h.ActiveKey.V)
+	}
+	f.line("  Mode = %s", cmp.Or(h.Mode.V, "enforce"))
+	f.line("  Anti replay = %s", either(h.TimeWindow.V == 0, "monotonic",
+		fmt.Sprintf("time, window = %d sec", seconds(h.TimeWindow.V))))
 }
 
 // device describes an instance's interface. An exporter uses the whole value of Interface as a label.
@@ -220,12 +240,12 @@ func (f dataFile) groups() {
 }
 
 // tracker returns the state of a tracker. As in keepalived, one that nothing tracks has none and is left out.
-func (f dataFile) tracker(kind, name string) (node.TrackerStatus, bool) {
-	k := slices.IndexFunc(f.Trackers, func(t node.TrackerStatus) bool { return t.Kind == kind && t.Name == name })
+func (s Snapshot) tracker(kind, name string) (node.TrackerStatus, bool) {
+	k := slices.IndexFunc(s.Trackers, func(t node.TrackerStatus) bool { return t.Kind == kind && t.Name == name })
 	if k < 0 {
 		return node.TrackerStatus{}, false
 	}
-	return f.Trackers[k], true
+	return s.Trackers[k], true
 }
 
 func (f dataFile) scripts() {
@@ -239,8 +259,8 @@ func (f dataFile) scripts() {
 		weight := defaults{s.Weight.V, s.Reverse}
 		f.object("VRRP Script", s.Name)
 		f.line("Command = %s", scriptCommand(s))
-		f.line("Interval = %d sec", seconds(cmp.Or(s.Interval.V, time.Second)))
-		f.line("Timeout = %s sec", either(s.Timeout.Set, fmt.Sprint(seconds(s.Timeout.V)), "0"))
+		f.line("Interval = %s sec", scriptTime(cmp.Or(s.Interval.V, time.Second)))
+		f.line("Timeout = %s sec", either(s.Timeout.Set, scriptTime(s.Timeout.V), "0"))
 		f.line("Weight = %v", weight)
 		f.line("Rise = %d", max(s.Rise.V, 1))
 		f.line("Fall = %d", max(s.Fall.V, 1))

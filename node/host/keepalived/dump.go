@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"quorate/config"
+	"quorate/internal/program/dropin"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/rtnetlink"
@@ -226,6 +227,9 @@ func (s Snapshot) Render(k Dump) ([]byte, error) {
 		for _, d := range s.Instances {
 			out = append(out, instanceJSON{dataOf(d), statsOf(d.Counters)})
 		}
+		if s.Config != nil && s.Config.Global.JSONVersion.V == 2 {
+			return json.Marshal(version2JSON{out, s.processes()})
+		}
 		return json.Marshal(out)
 	case Stats, StatsClear:
 		for _, d := range s.Instances {
@@ -281,29 +285,22 @@ func writeHeard(b *strings.Builder, ours []node.Detail, heard []node.HeardRouter
 	}
 }
 
-// Write writes a dump into dir, with the mode that keepalived's umask allows. It replaces the file atomically, and
-// does not follow a symbolic link at its path.
+// Write writes a dump into dir, or to state_dump_file, with the mode that keepalived's umask allows. It replaces
+// the file atomically, and does not follow a symbolic link at its path.
 func (s Snapshot) Write(k Dump, dir string) (string, error) {
 	b, err := s.Render(k)
 	if err != nil {
 		return "", err
 	}
-	f, err := os.CreateTemp(dir, "."+k.String()+"-*")
-	if err != nil {
-		return "", err
-	}
 	path := filepath.Join(dir, k.String())
-	_, err = f.Write(append(b, '\n'))
+	if k == Data && s.Config != nil {
+		path = s.Config.Global.StateDumpPath(dir)
+	}
 	mode := os.FileMode(0o600) // a script's arguments may be passwords
 	if s.Config != nil && s.Config.Global.Umask.Set {
 		mode = 0o666 &^ os.FileMode(s.Config.Global.Umask.V)
 	}
-	if err = cmp.Or(err, f.Chmod(mode)); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	// Readers wait for IN_CLOSE_WRITE, which carries the name that the file has when it is closed.
-	if err = cmp.Or(err, f.Close()); err != nil {
-		_ = os.Remove(f.Name())
+	if err := dropin.WriteDump(path, append(b, '\n'), mode); err != nil {
 		return "", err
 	}
 	return path, nil

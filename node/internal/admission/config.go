@@ -38,6 +38,7 @@ func RouterConfig(c *config.Instance, g *config.Global) vrrp.Config {
 	v.McastDst = MulticastGroup(c, g)
 	v.SkipCheckAddrs = c.SkipCheckAdvAddr.V
 	v.OwnerIgnoreAdverts = c.OwnerIgnoreAdverts.V
+	v.TimerExpiredBackup = uint8(c.TimerExpiredBackup.V)
 	v.ChecksumMessageOnly = c.V3ChecksumAsV2.V
 	v.UnicastTTL = uint8(c.UnicastTTL.V)
 	v.CheckUnicastSrc = c.CheckUnicastSrc.V

@@ -97,13 +97,15 @@ func (n *notifier) starting(services []*service) {
 	}
 }
 
-// stopping implements omega.
+// stopping implements omega. With lvs_flush_on_stop, keepalived notifies only for the virtual servers.
 func (n *notifier) stopping(services []*service) {
 	for _, v := range services {
 		if !v.cfg.Omega {
 			continue
 		}
-		n.liveServers(v, false, "stopping")
+		if !n.global.LVSFlushOnStop.Set {
+			n.liveServers(v, false, "stopping")
+		}
 		if v.pool.Held() {
 			n.service(v, false, "stopping")
 		}

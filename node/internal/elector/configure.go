@@ -18,6 +18,7 @@ import (
 // VRID changes, because the other members accept both.
 func (e *Elector) configure(c event.Configure) {
 	clustered := c.Generation > 0 && e.generations.Number > 0
+	reloads, firstAction := len(e.instances) > 0, len(e.out)
 	e.generations.Switch(c)
 	e.idle = c.None
 	e.configureTrackers(c.Config)
@@ -44,6 +45,9 @@ func (e *Elector) configure(c event.Configure) {
 	e.configureLinks(c.Config)
 	e.applyOverrides()
 	e.evaluate()
+	if reloads && c.Config.Global.FifoStatesOnReload.V {
+		e.repeatStates(e.out[firstAction:])
+	}
 	e.report(event.Entry{Event: event.EventConfigApplied, Generation: c.Generation,
 		Detail: fmt.Sprintf("%s: %s, %s", c, event.Plural(len(e.instances), "VRRP instance"),
 			e.trackersText())})
@@ -183,6 +187,10 @@ func (i *instance) hasVIP(a config.ScopedAddr) bool {
 func (i *instance) reconfigure(e *Elector, c *config.Instance, g *config.Global) {
 	prev, next := admission.RouterConfig(i.cfg, i.global), admission.RouterConfig(c, g)
 	same := reflect.DeepEqual(prev, next)
+	if c.LacksPeers() && i.started && len(i.faults) == 0 { // first, so that no advert goes out by multicast
+		i.faults = []vrrp.FaultCause{noPeerFault()}
+		i.step(e, vrrp.SetFaults{Faults: i.faults})
+	}
 	e.clearStale(i, c, same)
 	if !i.started && e.otherDaemon.name == "" {
 		known := func(t netstate.Thing) bool { return slices.ContainsFunc(i.host.state.Left(), t.SameAs) }

@@ -28,6 +28,7 @@ type Elector struct {
 	stopped bool
 	known   knownOutside // during an instance's start
 	idle    bool         // Configure.None
+	elects  bool         // an instance of this worker or the previous one has left INIT
 	// advertsRead means that this step is a Tick, see tick.
 	advertsRead bool
 
@@ -100,6 +101,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.configure(ev)
 	case event.Recovered:
 		e.recovered = ev
+		e.elects = ev.HadBackups || slices.ContainsFunc(ev.Held, func(h event.Held) bool { return !h.Static })
 		e.recoverLeases(ev)
 	case event.Probation:
 		e.beginCrashLoop(ev.For)

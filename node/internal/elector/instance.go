@@ -216,6 +216,9 @@ func (i *instance) evaluate(e *Elector) {
 	if i.started && i.own.unconfirmed != wasUnconfirmed {
 		i.react(e, nil)
 	}
+	if i.started && i.m.State() == vrrp.Init && i.startDelay(e) == 0 { // a reload has removed the delay
+		i.step(e, vrrp.Startup{})
+	}
 	if !i.started {
 		inherited := len(i.host.state.Held()) > 0
 		i.started = true
@@ -229,7 +232,7 @@ func (i *instance) evaluate(e *Elector) {
 			i.own.lease.grace = e.now + leaseGrace
 		}
 		startup := vrrp.Startup{Adopt: i.start.adopting || joins, Sequence: i.start.sequence,
-			Delay: i.global.StartupDelay.V, Listened: i.listened(e)}
+			Delay: i.startDelay(e), Listened: i.listened(e)}
 		if joining {
 			startup.Adopt, startup.Delay = startup.Adopt || joinsMaster && !start.Forbidden, 0
 		}
@@ -237,7 +240,7 @@ func (i *instance) evaluate(e *Elector) {
 			i.other = otherOwner{until: e.now + BesideGrace(i.cfg.AdvertInt.V), heard: true}
 		}
 		if i.staysBackup(e) {
-			e.known = backupKnown
+			e.known, startup.Delay = backupKnown, 0
 		}
 		if joining {
 			e.known = allKnown
@@ -248,6 +251,15 @@ func (i *instance) evaluate(e *Elector) {
 			e.notifyStop([]*instance{i})
 		}
 	}
+}
+
+// startDelay is how long the instance waits before it joins the election. The machine's clock counts from the
+// boot. vrrp_delay_after_boot never takes a director out of an election in which it has had a part.
+func (i *instance) startDelay(e *Elector) time.Duration {
+	if e.elects {
+		return i.global.StartupDelay.V
+	}
+	return max(i.global.StartupDelay.V, i.global.DelayAfterBoot.V-e.now)
 }
 
 func (i *instance) linksKnown(e *Elector) bool {
@@ -274,6 +286,9 @@ func (i *instance) currentFaults(e *Elector) []vrrp.FaultCause {
 	case "priority":
 		faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonNoPriority, Detail: held.Why})
 	}
+	if i.cfg.LacksPeers() {
+		faults = append(faults, noPeerFault())
+	}
 	for _, name := range i.ifaces {
 		switch l := e.links[name]; {
 		case !l.Exists:
@@ -294,6 +309,11 @@ func (i *instance) currentFaults(e *Elector) []vrrp.FaultCause {
 		}
 	}
 	return faults
+}
+
+func noPeerFault() vrrp.FaultCause {
+	return vrrp.FaultCause{Reason: vrrp.ReasonBadConfig,
+		Detail: "unicast_fault_no_peer is set, and unicast_peer lists no address"}
 }
 
 func (i *instance) noSource() string {

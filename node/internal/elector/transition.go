@@ -35,6 +35,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	i.last.cause, i.last.trigger = t.Cause, e.causes.Trigger()
 	i.count(t.To.String())
 	e.moves++
+	e.elects = true
 	if t.From == vrrp.Master {
 		e.overrides.expire(i.own.override)
 		i.endSplitBrain(e, "this director released the VIP")

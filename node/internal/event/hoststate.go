@@ -63,6 +63,8 @@ type Recovered struct {
 	Leases holder.Holding // its last RememberLeases
 	// Backups names the instances that were BACKUP before an upgrade. They do not notify that state again.
 	Backups []string
+	// HadBackups says that an instance was BACKUP, whether the worker was upgraded or died.
+	HadBackups bool
 	// Scripts has the last verdict of each vrrp_script that had one: true if it passed.
 	Scripts map[string]bool
 	// VMACs is its last list of virtual interfaces, whose names depend on the order in which they were added.

@@ -71,14 +71,15 @@ func planFile(c *cli.Session, main string, src config.Source, director, path, co
 }
 
 // withoutNotifications returns a result of config.ForKeepalived without the lines that make a starting keepalived
-// run scripts or send mail.
+// run scripts, send mail, flush the IPVS table or wait. keepalived obeys the last two only at its start.
 func withoutNotifications(text string) string {
 	var out strings.Builder
 	for line := range strings.Lines(text) {
 		keyword, _, _ := strings.Cut(strings.TrimSpace(line), " ")
 		notifies := strings.HasPrefix(keyword, "notify") || strings.Contains(keyword, "_notify_fifo") ||
 			slices.Contains([]string{"quorum_up", "quorum_down", "smtp_server", "startup_script"}, keyword)
-		if !notifies {
+		disturbs := strings.HasPrefix(keyword, "lvs_flush") || keyword == "vrrp_delay_after_boot"
+		if !notifies && !disturbs {
 			out.WriteString(line)
 		}
 	}

@@ -100,6 +100,7 @@ func (c *VIPs) Recover() (node.Recovered, error) {
 	c.signed.Store(&h.Signed)
 	c.vmacs.Store(&h.VMACs)
 	found := node.Recovered{Held: h.Held, Signed: h.Signed, Leases: c.leases.read(), VMACs: h.VMACs}
+	found.HadBackups = len(h.Backups) > 0 && supervisor.Inherits() != supervisor.InheritNothing
 	if supervisor.AfterUpgrade() { // after any other gap, the scripts may have missed a change
 		found.Backups = h.Backups
 	}

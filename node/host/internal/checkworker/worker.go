@@ -163,6 +163,7 @@ func (w *worker) Configure(c *config.Config) {
 	if ev, report := w.lookAtKeepalived(c); report {
 		w.machine.Step(clock.Instant(), ev)
 	}
+	w.flushAtStart(c)
 	w.loop.Schedule(c.Global.CheckerSched, w.notifiers.Scripts.Spawn.Tid)
 	global := c.Global.NotifyFifo
 	global.Script = nil // started by the vrrp worker
@@ -209,6 +210,7 @@ func (w *worker) Stopped() {
 	if w.sync != nil {
 		w.report.SetError("connection sync", w.sync.Close())
 	}
+	w.flushAtStop()
 	if !w.table.Close(ipvsStop) {
 		w.cfg.Log.Error("IPVS is not responding, so services may remain in the kernel", "waited", ipvsStop)
 	}

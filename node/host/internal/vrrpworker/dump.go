@@ -43,7 +43,7 @@ func (w *worker) dump(k keepalived.Dump) {
 		w.cleared.Clear(w.machine.Details())
 	}
 	go func() {
-		path, err := state.Write(k, os.TempDir())
+		path, err := w.writeDump(state, k)
 		if err != nil {
 			log.Warn("cannot write "+k.String(), "error", err)
 			return
@@ -53,6 +53,26 @@ func (w *worker) dump(k keepalived.Dump) {
 				keepalived.StatsClear: "stats", keepalived.JSON: "as json"}[k], os.Getpid()),
 			"file", path)
 	}()
+}
+
+// writeDump returns the path of the file. A member always writes the usual file, which the package's keepalived
+// relays. Its state_dump_file comes from a push, so it gets a copy only if the script policy allows that.
+func (w *worker) writeDump(state keepalived.Snapshot, k keepalived.Dump) (string, error) {
+	named := k == keepalived.Data && state.Config != nil && state.Config.Global.StateDumpFile.Set
+	if !named || w.cfg.Policy() == nil {
+		return state.Write(k, os.TempDir())
+	}
+	c := *state.Config
+	wanted := c.Global.StateDumpPath("/tmp")
+	state.Config, c.Global.StateDumpFile.V = &c, ""
+	_, err := state.Write(k, os.TempDir())
+	if err == nil {
+		c.Global.StateDumpFile.V, err = w.cfg.Policy().Writes(wanted)
+	}
+	if err != nil {
+		return "", err
+	}
+	return state.Write(k, os.TempDir())
 }
 
 // mib returns the VRRP part of KEEPALIVED-MIB.
