@@ -68,7 +68,8 @@ It then starts keepalived, and stops clusterd once both are in the same state.
 Last, it removes this member. The remaining directors get a "peer" line for it.
 
 If a line has no equivalent in keepalived, or a drain or real server override is
-in effect, the command changes nothing and says why.`,
+in effect, the command changes nothing and says why. It never writes a line that
+this host's script policy forbids, not even with --force.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			d.file = strings.Join(args, "")
 			if c.Context != "" {
@@ -126,7 +127,7 @@ func (d *departure) leaveStandalone(ctx context.Context, pid int, file string) e
 		return d.c.Print(map[string]any{"result": "unchanged"}, func(w io.Writer) {
 			console.Say(w, "unchanged  this host is no cluster member\n")
 			if takeovercmd.PackageInstalled() {
-				console.Say(w, "to replace the package quorate-keepalived, install the package keepalived\n")
+				console.Say(w, "to return to keepalived, install its package, and remove quorate-keepalived\n")
 			}
 		})
 	}
@@ -266,7 +267,7 @@ func (d *departure) removeMember(ctx context.Context) error {
 	defer cancel()
 	cl := api.NewClient(d.c.Socket)
 	defer cl.Close()
-	console.Say(d.c.Err, "keepalived has taken over; removing this member, which needs cluster quorum\n")
+	console.Say(d.c.Err, "removing this member, which needs cluster quorum\n")
 	var st *health.Status
 	err = cli.Await(ctx, cl, func(now *health.Status) string {
 		if st = now; st.Quorum || st.Removed {

@@ -11,12 +11,15 @@ import (
 	"strings"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
 	"quorate/config/diff"
 	"quorate/internal/base/durable"
+	"quorate/internal/program/dropin"
 	"quorate/internal/program/hostconf"
 )
 
@@ -34,12 +37,25 @@ type keepalivedFile struct {
 	written bool
 	// included are the files that the one at Path includes, and created the scripts that did not exist.
 	included, created []string
+	dropped           []string // the keywords that text lacks, although the configuration has them
+}
+
+// unconfinedDir is where the distributions with SELinux want keepalived's scripts. Elsewhere, the policy lets a
+// script neither run ping nor connect to a database.
+const unconfinedDir = "/usr/libexec/keepalived"
+
+// scriptDir returns the directory for the scripts that replace the built-in checks of a file.
+func scriptDir(path string) string {
+	if unix.Access(unconfinedDir, unix.W_OK) == nil && path == dropin.ConfigFile {
+		return unconfinedDir
+	}
+	return filepath.Dir(path)
 }
 
 // planFile translates what a director reads. It changes nothing. configID is that of the keepalived to come.
 func planFile(c *cli.Session, main string, src config.Source, director, path, configID string,
 	force bool) (f keepalivedFile, err error) {
-	text, scripts, found := config.ForKeepalived(main, src, config.Options{ConfigID: director}, filepath.Dir(path))
+	text, scripts, found := config.ForKeepalived(main, src, config.Options{ConfigID: director}, scriptDir(path))
 	for _, name := range slices.Sorted(maps.Keys(scripts)) {
 		for _, program := range []string{"curl", "bash", "ping"} {
 			if _, err := exec.LookPath(program); err != nil && strings.Contains(scripts[name], program+" -") {
@@ -55,9 +71,10 @@ func planFile(c *cli.Session, main string, src config.Source, director, path, co
 		return f, input.Invalid(c, lost, src, "nothing was changed, because keepalived would behave differently. "+
 			"Follow the hints above, or add --force to go without these lines")
 	}
-	f = keepalivedFile{Path: path, text: text, scripts: scripts, quiet: withoutNotifications(text)}
-	f.cfg, _ = config.Parse(path, config.Files{path: text}, config.Options{})
 	own, found := hostconf.Load("", path, configID)
+	text, dropped := withoutForeignPaths(text, own.Text)
+	f = keepalivedFile{Path: path, text: text, scripts: scripts, quiet: withoutNotifications(text), dropped: dropped}
+	f.cfg, _ = config.Parse(path, config.Files{path: text}, config.Options{})
 	f.included = slices.DeleteFunc(slices.Sorted(maps.Keys(own.Stamp.Files)), func(p string) bool { return p == path })
 	if !found.HasErrors() {
 		files := config.Files{path: own.Text}
@@ -137,28 +154,22 @@ func (f *keepalivedFile) test(program string) error {
 // mask shows keepalived the file without notifications, because it notifies BACKUP at its start even on the owner.
 // A reload then adds them silently. Unlike an edit, a mount does not outlast a crash of the host.
 func (f *keepalivedFile) mask() error {
-	quiet, err := os.CreateTemp("/run", "keepalived-quiet-*.conf")
-	if err != nil {
+	if err := durable.WriteSynced(f.maskPath(), []byte(f.quiet)); err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(quiet.Name()) }()
-	_, err = quiet.WriteString(f.quiet)
-	if err := errors.Join(err, quiet.Close()); err != nil {
-		return err
-	}
-	if err := syscall.Mount(quiet.Name(), f.Path, "", syscall.MS_BIND, ""); err != nil {
-		return err
-	}
-	return os.Rename(quiet.Name(), maskPath)
+	return syscall.Mount(f.maskPath(), f.Path, "", syscall.MS_BIND, "")
 }
 
-// maskPath is the file that mask mounts. keepalived refuses a file that has no name any more.
-const maskPath = "/run/keepalived-quiet.conf"
+// maskPath is the file that mask mounts. It keeps its name, or keepalived would refuse it. It lies beside the
+// configuration to get the same SELinux type, and matches no usual include.
+func (f *keepalivedFile) maskPath() string {
+	return filepath.Join(filepath.Dir(f.Path), ".quorate-quiet")
+}
 
 func (f *keepalivedFile) unmask() {
-	mask, err := os.Stat(maskPath)
+	mask, err := os.Stat(f.maskPath())
 	if is, _ := os.Stat(f.Path); err == nil && os.SameFile(is, mask) {
 		_ = syscall.Unmount(f.Path, syscall.MNT_DETACH)
 	}
-	_ = os.Remove(maskPath)
+	_ = os.Remove(f.maskPath())
 }

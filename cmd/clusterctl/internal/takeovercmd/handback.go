@@ -44,10 +44,11 @@ type HandBack struct {
 	stopped  bool   // the package's keepalived is stopped, and stays so
 }
 
-// PackageInstalled reports whether the program keepalived is clusterd.
+// PackageInstalled reports whether the program keepalived is clusterd, or will be at the service's next start.
 func PackageInstalled() bool {
 	target, _ := filepath.EvalSymlinks(keepalivedProgram())
-	return filepath.Base(target) == "clusterd"
+	_, err := os.Stat(packageDropIn)
+	return filepath.Base(target) == "clusterd" || err == nil
 }
 
 func keepalivedProgram() string {
@@ -74,6 +75,9 @@ func PlanMember(c *cli.Session, g cluster.Generation, name, stateDir, path strin
 	}
 	var err error
 	b.keepalivedFile, err = planFile(c, g.Main, config.Files(g.Files), name, path, id, force)
+	if err == nil && b.text != "" {
+		err = refuseForbidden(c, g.Main, config.Files(g.Files), name, stateDir)
+	}
 	return b, err
 }
 
@@ -105,6 +109,9 @@ func (b *HandBack) Summary() (text string) {
 			text += "; the previous file, with its comments and any edit that was not in force, is " + b.Path + backupSuffix
 		}
 		text += "\n"
+		if len(b.dropped) > 0 {
+			text += "the new file lacks " + strings.Join(b.dropped, ", ") + ", which had no effect in quorate\n"
+		}
 		if len(b.included) > 0 {
 			text += "the new file has no includes, so keepalived no longer reads " + strings.Join(b.included, ", ") + "\n"
 		}
@@ -210,7 +217,9 @@ func (b *HandBack) startKeepalived(ctx context.Context) (err error) {
 	defer b.unmask()
 	restorePIDs := b.releasePIDFiles()
 	var h *handover
-	if err = systemctl(ctx, "start", unit); err == nil {
+	// A package's removal leaves quorate in the service, and has made the restart spare it. The units that depend on
+	// the service keep running.
+	if err = systemctl(ctx, "--job-mode=ignore-dependencies", "restart", unit); err == nil {
 		h, err = b.awaitKeepalived(ctx)
 	}
 	if err == nil {
@@ -226,7 +235,7 @@ func (b *HandBack) startKeepalived(ctx context.Context) (err error) {
 			_ = h.kill(undo)
 			removeFirewall(undo, b.cfg)
 		}
-		_ = systemctl(undo, "stop", unit)
+		_ = systemctl(undo, "--job-mode=ignore-dependencies", "stop", unit)
 		restorePIDs()
 		return err
 	}

@@ -14,6 +14,8 @@ import (
 const (
 	unit         = "keepalived.service"
 	clusterdUnit = "clusterd.service"
+	// packageDropIn exists while the package quorate-keepalived stands in front of keepalived.
+	packageDropIn = "/usr/lib/systemd/system/keepalived.service.d/00-quorate.conf"
 	// switchDropIn keeps systemd from stopping the daemon of a package that is being replaced. The packages' scripts
 	// write it.
 	switchDropIn = "/run/systemd/system/keepalived.service.d/zz-quorate-switch.conf"
@@ -42,6 +44,15 @@ func unitOf(pid int) string {
 		}
 	}
 	return ""
+}
+
+// EnableClusterd starts clusterd.service now and at boot, which the presets of rpm hosts do not. clusterd changes
+// nothing until the host is a member.
+func EnableClusterd(ctx context.Context) error {
+	if !hasSystemd() {
+		return nil
+	}
+	return systemctl(ctx, "enable", "--now", clusterdUnit)
 }
 
 // StartClusterd starts clusterd.service, if systemd would at boot.

@@ -1,0 +1,41 @@
+package netnstests
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// An operator's push must not reach root's keepalived past the script policy.
+func TestLeaveObeysScriptPolicy(t *testing.T) {
+	t.Parallel()
+	r := newRoad(t, []string{"d1"})
+	r.elect(nil, "d1")
+	r.convert("d1", "")
+	own, policy := string(readFile(r, r.file("d1"))), filepath.Join(r.stateDir("d1"), "policy")
+	strict := readFile(r, policy)
+
+	// As if the host had been down at the push, it runs a configuration that its policy forbids.
+	script := r.write("pushed.sh", "#!/bin/sh\n")
+	r.check(os.Chmod(script, 0o755))
+	r.check(os.WriteFile(policy, append([]byte("run "+script+"\n"), strict...), 0o644))
+	victim := r.write("victim", "precious")
+	pushed := strings.NewReplacer("script_user root", "script_user root\nreload_file "+victim,
+		"interface eth0", "interface eth0\nnotify_fault "+script).Replace(r.ctl("d1", "get", "--show-secrets"))
+	r.ctl("d1", "push", "--watch", "0", r.write("pushed.conf", pushed))
+	r.check(os.WriteFile(policy, strict, 0o644))
+
+	r.expect(r.tryCtl("d1", "leave", "--force", r.file("d1")), 4, "pushed.conf:", "script policy", script)
+	if now := string(readFile(r, r.file("d1"))); now != own {
+		t.Fatalf("the refused command has written\n%s", now)
+	}
+
+	r.check(os.WriteFile(policy, append([]byte("run "+script+"\n"), strict...), 0o644))
+	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 7, "no systemd: start keepalived")
+	r.startKeepalived("d1")
+	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 0, "has left the cluster")
+	if now := string(readFile(r, r.file("d1"))); !strings.Contains(now, script) || string(readFile(r, victim)) != "precious" {
+		t.Errorf("keepalived runs\n%s", now)
+	}
+}
