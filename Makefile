@@ -16,7 +16,7 @@ PEERS     := keepalived frr bird2 ipvsadm nftables tshark tcpdump user-mode-linu
              bind9-dnsutils iptables nginx exim4-daemon-light nsd socat redis-server etcd-server postgresql prometheus chromium snmpd snmp snmptrapd \
              patroni python3-etcd prometheus-alertmanager \
              systemd dbus firewalld ufw apparmor rpm podman runc gcc libc6-dev openssl qemu-system-x86 cpio xz-utils \
-             ansible-core python3-apt jq patch curl apt-utils debootstrap python3-rpm
+             ansible-core python3-apt jq patch curl apt-utils debootstrap dnf createrepo-c needrestart
 TIMEOUT   ?= 40m
 
 # "make install" unpacks the tar archive in STAGE below $(DESTDIR)$(PREFIX). The default PREFIX is /usr/local.

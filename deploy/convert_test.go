@@ -8,8 +8,7 @@ import (
 // testKeepalivedToCluster takes a keepalived pair to the package and then to a cluster. Its check script, which stops
 // keepalived, must move the VIP afterwards too.
 func testKeepalivedToCluster(t *testing.T, dist string) {
-	h := keepalivedPair(t, dist)
-	h.must("d1", "bash pair.sh repack")
+	h := keepalivedPair(t, "deb", map[string]string{"this": dist})
 	// With unicast, the first director's file is wrong for the second one, which runs it for a moment.
 	for d, addrs := range map[string][2]int{"d1": {210, 211}, "d2": {211, 210}} {
 		h.must(d, fmt.Sprintf(`sed -i 's/advert_int 1/&\n unicast_src_ip 192.168.2.%d\n unicast_peer {\n 192.168.2.%d\n }/' `+
@@ -45,7 +44,7 @@ func testKeepalivedToCluster(t *testing.T, dist string) {
 	h.must("d1", "timeout 20 sh -c 'until clusterctl status | grep \"keepalived is stopped\"; do sleep 0.2; done'")
 	h.must("d1", "timeout 20 sh -c 'until grep \"d1 stop\" notified; do sleep 0.2; done' && ! grep FAULT notified")
 	h.must("d2", "clusterctl wait --for=quorum")
-	h.must("d1", "systemctl unmask nginx && systemctl start nginx && dpkg -i quorate-keepalived_*.deb")
+	h.must("d1", "systemctl unmask nginx && systemctl start nginx && dpkg -i this/quorate-keepalived_*.deb")
 	h.must("d1", "! systemctl is-active keepalived && systemctl start keepalived") // an upgrade keeps it stopped
 	h.must("client", "bash pair.sh await d1")
 
@@ -58,7 +57,7 @@ func testKeepalivedToCluster(t *testing.T, dist string) {
 	h.must("d1", "dpkg --purge quorate-keepalived && ! systemctl is-enabled keepalived")
 	h.must("client", "bash pair.sh await d1")
 	h.quietly(func() {
-		h.must("d1", "dpkg -i quorate-keepalived_*.deb && systemctl is-enabled keepalived && clusterctl wait --for=healthy")
+		h.must("d1", "dpkg -i this/quorate-keepalived_*.deb && systemctl is-enabled keepalived && clusterctl wait --for=healthy")
 	})
 	h.must("d1", "systemctl stop keepalived")
 	h.must("client", "bash pair.sh await d2")
@@ -74,14 +73,14 @@ func testKeepalivedToCluster(t *testing.T, dist string) {
 	h.must("d1", `clusterctl wait --for=healthy && clusterctl get --show-secrets | sed '/^ *script .etc/c HTTP_GET {\nurl {\npath /\n}\n}' | `+
 		`sed 's/advert_int 1/&\npreempt_below 50/' >own.conf && clusterctl push own.conf`)
 	h.quietly(func() {
-		h.must("d1", "! apt-get install -y ./keepalived.deb >out 2>&1 && cat out && grep 'keepalived has no preempt_below' out")
-		h.must("d1", "! systemctl is-active keepalived && ! systemctl is-enabled keepalived")
+		h.must("d1", "! bash distro.sh home >out 2>&1 && cat out && grep 'keepalived has no preempt_below' out")
+		h.must("d1", isOurs+" && clusterctl wait --for=healthy && test -s /var/lib/quorate/follows-keepalived")
 		h.must("d1", "sed -i /preempt_below/d own.conf && clusterctl push own.conf")
-		h.must("d1", "clusterctl leave && dpkg --configure -a && systemctl is-enabled keepalived")
+		h.must("d1", "bash distro.sh home && "+isTheirs)
 		// The steps that the manual of release fa8ea598 gives.
 		h.must("d2", "clusterctl render --show-secrets >active.conf && mv active.conf /etc/keepalived/keepalived.conf")
-		h.must("d2", "apt-get install -y ./keepalived.deb && systemctl enable --now keepalived && sleep 5")
-		h.must("d2", "systemctl disable --now clusterd")
+		h.must("d2", "apt-get install -y keepalived && systemctl enable --now keepalived && sleep 5")
+		h.must("d2", "apt-get remove -y quorate && "+isTheirs)
 	})
 	h.must("d1", "systemctl stop nginx")
 	h.must("client", "bash pair.sh await d2")
@@ -89,10 +88,10 @@ func testKeepalivedToCluster(t *testing.T, dist string) {
 
 // testLeaveInTrouble returns members to keepalived while the other one is down, and while their own clusterd is.
 func testLeaveInTrouble(t *testing.T, dist string) {
-	h := keepalivedPair(t, dist)
-	h.must("d1", "apt-get install -y ./quorate_*.deb && clusterctl init --convert --address 192.168.2.210 2>&1 | "+
+	h := keepalivedPair(t, "deb", map[string]string{"this": dist})
+	h.must("d1", "apt-get install -y ./this/quorate_*.deb && clusterctl init --convert --address 192.168.2.210 2>&1 | "+
 		"tee out && grep 'stops keepalived' out")
-	h.must("d2", "apt-get install -y ./quorate_*.deb && clusterctl join --convert --address 192.168.2.211")
+	h.must("d2", "apt-get install -y ./this/quorate_*.deb && clusterctl join --convert --address 192.168.2.211")
 	h.must("d2", "systemctl stop clusterd")
 	h.quietly(func() {
 		h.must("d1", "rm -f notified && ! clusterctl leave --timeout 10s 2>out && cat out && grep 'still a member' out")

@@ -50,6 +50,15 @@ func freshHosts(t *testing.T, list ...string) *hosts {
 	return h
 }
 
+// provide copies the scripts of testdata into root's home, and the packages of releases into directories there.
+func (h *hosts) provide(releases map[string]string) {
+	h.Helper()
+	sh(h.T, `cp testdata/{distro,pair,road}.sh "$1/home"`, h.dir)
+	for name, dist := range releases {
+		sh(h.T, `mkdir "$1/home/$2" && cp "$3"/*.{deb,rpm} "$1/home/$2"`, h.dir, name, dist)
+	}
+}
+
 var joinToken = regexp.MustCompile(`quorate1\.\S+`)
 
 // try runs a command line on a host. If it asks, it gets the join token.

@@ -1,22 +1,23 @@
 package deploy
 
 import (
-	"os"
-	"path/filepath"
+	"strings"
 	"testing"
 
+	"quorate/internal/harness/compat"
 	"quorate/internal/harness/testenv"
 )
 
-// keepalivedPair boots two hosts on which keepalived serves 192.168.2.240 from d1, and a client.
-// Root's home has the packages in dist.
-func keepalivedPair(t *testing.T, dist string) *hosts {
-	testenv.Need(t, "keepalived", "nginx", "curl")
+// keepalivedPair boots two hosts on which keepalived serves 192.168.2.240 from d1, and a client. format is that of
+// their packages. Root's home has the packages of releases, by directory.
+func keepalivedPair(t *testing.T, format string, releases map[string]string) *hosts {
+	testenv.Need(t, "keepalived", "nginx", "curl", "apt-get", "dnf", "createrepo_c", "rpmbuild")
 	h := freshHosts(t, "d1=192.168.2.210", "d2=192.168.2.211", "client=192.168.2.10")
-	sh(t, `cp "$1"/*.{deb,rpm} testdata/pair.sh "$2/home"`, dist, h.dir)
-	h.must("d1", "bash pair.sh serve 101")
-	h.must("d2", "bash pair.sh serve 100")
+	h.provide(releases)
+	h.must("d1", "bash distro.sh setup "+format+" && bash pair.sh serve 101")
+	h.must("d2", "bash distro.sh setup "+format+" && bash pair.sh serve 100")
 	h.must("client", "bash pair.sh await d1")
+	h.must("d2", "sleep 2 && ! ip -o addr | grep 192.168.2.240")
 	return h
 }
 
@@ -28,78 +29,141 @@ func (h *hosts) quietly(f func()) {
 	h.must("client", "bash pair.sh end d1 && ! grep -s . notified")
 }
 
-const install = "DEBIAN_FRONTEND=noninteractive apt-get install -y ./quorate_*.deb ./quorate-keepalived_*.deb"
-
-// isOurs succeeds if quorate runs keepalived.service with the old options, and the switch has left nothing.
-const isOurs = `pid=$(systemctl show --value -p MainPID keepalived) && [ /proc/$pid/exe -ef /usr/sbin/clusterd ] &&
-grep -q log-detail /proc/$pid/cmdline && systemctl is-enabled keepalived &&
-! systemctl cat keepalived | grep KillMode=none && ! ls -l /proc/[0-9]*/exe 2>/dev/null | grep sbin/keepalived`
-
-// testKeepalived switches a running pair to the package quorate-keepalived, upgrades it, and goes back.
-func testKeepalived(t *testing.T, dist, upgrade string) {
-	testenv.Need(t, "apt-get", "apt-extracttemplates")
-	h := keepalivedPair(t, dist)
-	if err := os.Link(upgrade, filepath.Join(h.dir, "home/next.deb")); err != nil {
-		t.Fatal(err)
-	}
-	h.must("d1", "bash pair.sh repack")
-	h.quietly(func() {
-		// An installation that is abandoned leaves the service as it was.
-		h.must("d1", "! "+install+" -o DPkg::Pre-Install-Pkgs::=false && test -s /run/quorate-switch/pid")
-		h.must("d1", "timeout 20 sh -c 'while systemctl show keepalived | grep KillMode=none; do sleep 0.2; done'")
-		for _, d := range []string{"d2", "d1"} {
-			h.must(d, "cp /var/lib/dpkg/info/keepalived.postrm /etc/init.d/keepalived") // stands for the init script
-			h.must(d, install+" && test -x /etc/init.d/keepalived")
-			h.must(d, isOurs)
-		}
-		h.must("d1", "dpkg --purge keepalived && grep log-detail /etc/default/keepalived && "+isOurs)
-		h.must("d1", "cp /run/keepalived.pid before && dpkg -i next.deb && cmp before /run/keepalived.pid && "+isOurs)
-	})
-
+// failsOver breaks nginx on d1, whose check script must move the VIP. It then repairs d1.
+func (h *hosts) failsOver() {
+	h.Helper()
 	h.must("d1", "systemctl mask --now nginx")
 	h.must("client", "bash pair.sh await d2")
 	h.must("d1", "timeout 20 sh -c 'until systemctl is-active keepalived | grep -x inactive; do sleep 0.2; done'")
-
-	h.must("d1", "systemctl unmask nginx && touch /var/lib/quorate/follows-keepalived")
-	h.must("d1", "apt-get install -y ./keepalived.deb && ! test -e /var/lib/quorate/follows-keepalived")
-	h.must("d1", "dpkg --purge quorate-keepalived && systemctl is-enabled keepalived && "+
-		"! test -L /usr/sbin/keepalived && grep log-detail /proc/$(cat /run/keepalived.pid)/cmdline")
-	h.must("client", "bash pair.sh await d1")
+	h.must("d1", "systemctl unmask nginx && systemctl start nginx keepalived")
+	h.must("client", "bash pair.sh await d1 && sleep 2")
 }
 
-// testKeepalivedFallback covers the switches without a takeover: with dpkg alone, and when quorate cannot start.
-func testKeepalivedFallback(t *testing.T, dist string) {
-	testenv.Need(t, "apt-get", "apt-extracttemplates")
-	h := keepalivedPair(t, dist)
-	h.must("d2", "dpkg -i quorate_*.deb quorate-keepalived_*.deb && "+isOurs)
-	h.must("d2", "until grep 'd2.*BACKUP' <(sed -n '/d2 stop/,$p' notified); do [ $SECONDS -lt 20 ] || exit; sleep 0.2; done")
+const (
+	install  = "bash distro.sh install this"
+	isOurs   = "bash distro.sh runs clusterd"
+	isTheirs = "bash distro.sh runs keepalived"
+)
+
+// testSwitch covers the switches that the walk does not make: those that fail for another cause than the file, and
+// those of a service that is stopped or disabled.
+func testSwitch(t *testing.T, format, dist string) {
+	h := keepalivedPair(t, format, map[string]string{"this": dist})
 	const dropIn = "/etc/systemd/system/keepalived.service.d/broken.conf"
-	h.must("d1", `printf '[Service]\nExecStartPre=/bin/false\n' | install -D -m 644 /dev/stdin `+dropIn)
+	const (
+		breakStart = `printf '[Service]\nExecStartPre=/bin/false\n' | install -D -m 644 /dev/stdin ` + dropIn +
+			" && systemctl daemon-reload"
+		repairStart = "rm " + dropIn + " && systemctl daemon-reload"
+		// A unit that depends on the service must not notice a switch.
+		dependent = "systemd-run --unit dependent -p BindsTo=keepalived.service -p After=keepalived.service sleep 9999 && " +
+			"systemctl show -p MainPID dependent >dependent"
+	)
 	h.quietly(func() {
-		h.must("d1", install+" 2>&1 | grep 'takeover failed' && sleep 5 && kill -0 $(cat /run/keepalived.pid)")
+		h.must("d1", breakStart+" && ! "+install+" && ! bash distro.sh has quorate-keepalived && "+repairStart+" && "+isTheirs)
+		h.must("d1", "systemctl reload keepalived")
 	})
-	h.must("d1", "rm "+dropIn+" && systemctl daemon-reload && old=$(cat /run/keepalived.pid) && kill $old && "+
-		"tail --pid $old -f /dev/null && systemctl start keepalived && "+isOurs)
+	h.failsOver()
+	h.quietly(func() { // a switch that is killed halfway can be repeated
+		h.must("d1", strings.Replace(breakStart, "false", "sleep 3", 1)+" && { "+install+" & } && "+
+			"timeout 120 sh -c 'until systemctl is-active keepalived | grep -x activating; do sleep 0.1; done' && "+
+			"kill -KILL $(pgrep -of '^sh /usr/share/quorate/switch') && ! wait $! && sleep 5 && "+repairStart)
+		h.must("d1", install+" && "+isOurs+" && bash distro.sh remove quorate-keepalived && "+isTheirs)
+	})
+	h.quietly(func() {
+		h.must("d1", dependent+" && "+install+" && "+isOurs+" && systemctl show -p MainPID dependent | cmp - dependent")
+		h.must("d1", "genhash -s 127.0.0.1 -p 80 -u / | grep $(md5sum </var/www/html/index.html | cut -c-32)")
+		h.must("d1", breakStart+" && ! bash distro.sh remove quorate && "+repairStart+" && "+isOurs)
+		h.must("d1", "bash distro.sh has quorate && bash distro.sh has quorate-keepalived")
+	})
+	h.failsOver()
+
+	// A member whose way back fails stays one. Its service then stays disabled.
+	h.quietly(func() {
+		h.must("d1", "clusterctl init --convert --address 192.168.2.210")
+		h.must("d1", breakStart+" && ! bash distro.sh home && "+repairStart+" && "+isOurs+" && clusterctl wait --for=healthy")
+	})
+	h.failsOver()
+	h.quietly(func() {
+		h.must("d1", "systemctl disable keepalived && bash distro.sh home && ! systemctl is-enabled keepalived")
+		h.must("d1", "systemctl enable keepalived && test ! -e /var/lib/quorate/node.json && "+isTheirs)
+	})
+
+	// A stopped service stays so in both directions, also that of a member.
+	h.must("d2", "systemctl stop keepalived && "+install+" && ! systemctl is-active keepalived")
+	h.must("d2", "systemctl start keepalived && sleep 2 && "+isOurs+" && clusterctl init --convert --address 192.168.2.211")
+	h.must("d2", "systemctl stop keepalived && bash distro.sh remove quorate && ! systemctl is-active keepalived")
+	h.must("d2", "systemctl start keepalived && "+isTheirs)
+	h.failsOver()
+
+	// A member that is managed only with clusterctl keeps its VIP, and returns to keepalived when quorate is removed.
+	h.quietly(func() {
+		h.must("d1", install+" && clusterctl init --convert --address 192.168.2.210")
+		h.must("d1", "bash distro.sh remove quorate-keepalived && ! systemctl is-enabled keepalived && sleep 4")
+		h.must("d1", "test -e /var/lib/quorate/node.json && bash distro.sh remove quorate && "+isTheirs)
+	})
+
+	// An image build, in which no systemd runs.
+	const image = "unshare --mount sh -c 'mount -t tmpfs run /run && "
+	h.must("d2", "systemctl stop keepalived && "+image+install+"' && systemctl daemon-reload")
+	h.must("d2", "systemctl start keepalived && "+isOurs)
+	h.must("d2", "systemctl stop keepalived && "+image+"bash distro.sh remove quorate' && systemctl daemon-reload")
+	h.must("d2", "systemctl start keepalived && "+isTheirs)
+}
+
+// testDpkgAlone switches without apt, in both orders, and then removes the package keepalived.
+func testDpkgAlone(t *testing.T, dist string) {
+	h := keepalivedPair(t, "deb", map[string]string{"this": dist})
+	h.quietly(func() {
+		h.must("d1", "dpkg -i this/quorate{,-keepalived}_*.deb && "+isOurs)
+		h.must("d2", "dpkg -i this/quorate{-keepalived,}_*.deb && "+isOurs)
+	})
+	h.must("d1", "dpkg -r keepalived && systemctl start keepalived && "+isOurs)
+	h.must("client", "bash pair.sh await d1 && sleep 2")
+	h.quietly(func() {
+		h.must("d1", "! apt-get remove -y quorate >out 2>&1 && grep 'without any keepalived' out && "+isOurs)
+	})
+	h.must("d1", "bash distro.sh home && "+isTheirs)
 	h.must("client", "bash pair.sh await d1")
 }
 
-// testKeepalivedRPM switches the owner in rpm's order. The old package is Debian's keepalived, packed with the
-// file attributes and the %preun that are usual for an rpm.
-func testKeepalivedRPM(t *testing.T, dist string) {
-	testenv.Need(t, "rpm", "rpmbuild")
-	h := keepalivedPair(t, dist)
-	h.must("d1", "bash pair.sh repack-rpm && rpm -i --nodeps quorate_*.rpm")
-	h.must("d1", `test -z "$(rpm -qp --obsoletes quorate-keepalived_*.rpm)"`)
-	h.quietly(func() {
-		h.must("d1", "bash pair.sh swap quorate-keepalived_*.rpm keepalived")
-		h.must("d1", isOurs)
-	})
-	h.quietly(func() { h.must("d1", "bash pair.sh swap keepalived.rpm quorate-keepalived") })
-	h.must("d1", "! test -L /usr/sbin/keepalived && [ /proc/$(cat /run/keepalived.pid)/exe -ef /usr/sbin/keepalived ]")
-	h.must("client", "bash pair.sh await d1")
+// previousRelease builds the packages of 0.10.0, the last whose quorate-keepalived removes keepalived.
+func previousRelease(t *testing.T, root string) string {
+	sources := t.TempDir()
+	if err := compat.Unpack(root, "e3c885d8", sources); err != nil {
+		t.Fatal(err)
+	}
+	return release(t, sources, "0.10.0", "-only", "deb,rpm")
+}
 
-	// An image build, in which no systemd runs, keeps the edited files too.
-	h.must("d2", "rm -r .rpmdb && bash pair.sh repack-rpm && rpm -i --nodeps quorate_*.rpm")
-	h.must("d2", "unshare --mount sh -c 'mount -t tmpfs run /run && bash pair.sh swap quorate-keepalived_*.rpm keepalived'")
-	h.must("d2", "grep priority /etc/keepalived/keepalived.conf && grep log-detail /etc/sysconfig/keepalived")
+// testPreviousPackages upgrades a standalone owner and a member from 0.10.0, and takes both back to keepalived.
+func testPreviousPackages(t *testing.T, format, previous, dist string) {
+	testenv.Need(t, "apt-extracttemplates")
+	h := keepalivedPair(t, format, map[string]string{"previous": previous, "this": dist})
+	for _, d := range []string{"d2", "d1"} {
+		h.must(d, "bash distro.sh install previous && ! bash distro.sh has keepalived && systemctl enable --now clusterd")
+	}
+	h.must("d2", "clusterctl init --convert --address 192.168.2.211")
+	h.must("client", "bash pair.sh await d1 && sleep 2")
+	h.quietly(func() {
+		for _, d := range []string{"d2", "d1"} {
+			h.must(d, "cp /run/keepalived.pid before && "+install+" && cmp before /run/keepalived.pid && "+isOurs)
+			h.must(d, "clusterctl wait --for=healthy && clusterctl doctor")
+		}
+	})
+	h.failsOver()
+
+	// A role installs keepalived, whose scripts may restart the service.
+	manager := map[string]string{"deb": "apt-get", "rpm": "dnf"}[format]
+	h.must("d2", manager+" install -y keepalived && "+isOurs+" && test -e /var/lib/quorate/node.json")
+	h.must("d2", "systemctl restart keepalived && "+isOurs+" && keepalived -v 2>&1 | grep quorate && sleep 4")
+	h.quietly(func() { h.must("d2", "bash distro.sh home && "+isTheirs+" && test ! -e /var/lib/quorate/node.json") })
+	h.must("d1", "bash distro.sh home && "+isTheirs)
+	h.must("client", "bash pair.sh await d1 && sleep 2")
+	h.failsOver()
+
+	// The previous quorate-keepalived still finds its way back when only quorate is upgraded.
+	h.must("d1", "bash distro.sh remove quorate; bash distro.sh install previous && "+
+		manager+" install -y ./this/quorate_*."+format+" 2>&1 | grep 'upgrade quorate-keepalived too'")
+	h.must("client", "bash pair.sh await d1 && sleep 2")
+	h.quietly(func() { h.must("d1", "bash distro.sh home && "+isTheirs) })
 }

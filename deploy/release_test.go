@@ -34,21 +34,25 @@ func TestRelease(t *testing.T) {
 		t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
 		t.Run("standalone", func(t *testing.T) { testStandalone(t, file("deb")) })
 	})
-	upgrade := filepath.Join(release(t, root, next, "-only", "deb,rpm"), "quorate_"+next+"_amd64.")
+	later := release(t, root, next, "-only", "deb,rpm")
+	upgrade := filepath.Join(later, "quorate_"+next+"_amd64.")
 	wg.Go(func() { t.Run("host", func(t *testing.T) { testHost(t, file("deb"), upgrade+"deb") }) })
 	wg.Go(func() {
 		t.Run("ansible", func(t *testing.T) {
 			testAnsible(t, version, next, file("deb"), file("rpm"), upgrade+"deb", upgrade+"rpm")
 		})
 	})
-	wg.Go(func() { t.Run("walk", func(t *testing.T) { testWalk(t, here, upgrade+"deb") }) })
+	wg.Go(func() { t.Run("walk", func(t *testing.T) { testWalk(t, here, later) }) })
 	t.Run("bgp", func(t *testing.T) { testBGP(t, file("deb"), upgrade+"deb") })
 	if testenv.Soak() {
-		t.Run("keepalived", func(t *testing.T) { testKeepalived(t, here, upgrade+"deb") })
 		t.Run("keepalived-to-cluster", func(t *testing.T) { testKeepalivedToCluster(t, here) })
 		t.Run("leave-in-trouble", func(t *testing.T) { testLeaveInTrouble(t, here) })
-		t.Run("keepalived-fallback", func(t *testing.T) { testKeepalivedFallback(t, here) })
-		t.Run("keepalived-rpm", func(t *testing.T) { testKeepalivedRPM(t, here) })
+		t.Run("dpkg-alone", func(t *testing.T) { testDpkgAlone(t, here) })
+		previous := previousRelease(t, root)
+		for _, format := range []string{"deb", "rpm"} {
+			t.Run("switch-"+format, func(t *testing.T) { testSwitch(t, format, here) })
+			t.Run("previous-"+format, func(t *testing.T) { testPreviousPackages(t, format, previous, here) })
+		}
 		t.Run("pod", func(t *testing.T) { testPod(t, file("oci.tar")) })
 	}
 	t.Run("rpm", func(t *testing.T) { testRPM(t, file("rpm")) })

@@ -45,7 +45,7 @@ func TestProfiles(t *testing.T) {
 // value can keep a service from starting. To extend a list, first look the entry up in the man
 // pages of version 239.
 func TestOldestSystemd(t *testing.T) {
-	anyValue := strings.Fields(`After AppArmorProfile Before ConditionFileNotEmpty ConditionPathExistsGlob Description
+	anyValue := strings.Fields(`After AppArmorProfile ConditionFileNotEmpty Description
 		Documentation Environment EnvironmentFile
 		IOSchedulingClass LimitMEMLOCK LimitNICE LimitRTPRIO Nice OnCalendar Persistent RandomizedDelaySec
 		ReadWritePaths RestartSec RuntimeDirectory RuntimeDirectoryMode TimeoutStopSec UMask WantedBy Wants`)
@@ -71,7 +71,7 @@ func TestOldestSystemd(t *testing.T) {
 	for _, name := range slices.Concat(onlyYes, ignored) {
 		values[name] = `yes`
 	}
-	for _, pattern := range []string{"*.service", "keepalived/*.service", "*.timer", "*.conf"} {
+	for _, pattern := range []string{"*.service", "package/*.service", "*.timer", "*.conf"} {
 		units, err := filepath.Glob(pattern)
 		if err != nil || len(units) == 0 {
 			t.Fatalf("no %s: %v", pattern, err)

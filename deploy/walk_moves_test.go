@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -16,35 +17,24 @@ type move struct {
 }
 
 func (m move) fits(x *walker) bool {
-	for _, station := range m.at {
-		if station == x.station {
-			return true
-		}
-	}
-	return m.at == nil
+	return m.at == nil || slices.Contains(m.at, x.station)
 }
 
-const installKeepalived = "apt-get install -y ./keepalived.deb"
+var moves = slices.Concat(habits, stepsOverFlaws())
 
-var moves = []move{
-	{name: "forward", at: []int{atKeepalived, atPackage}, lossless: true, do: (*walk).forward},
-	{name: "back", at: []int{atPackage, atCluster}, lossless: true, do: func(w *walk, x *walker) {
-		w.must(x.name(), map[int]string{atPackage: installKeepalived, atCluster: "clusterctl leave"}[x.station])
-		x.station--
+// habits are the moves with a valid file that is in force.
+var habits = []move{
+	forward.move(), back.move(), home.move(),
+	{name: "upgrade", at: []int{atPackage, atCluster}, lossless: true, do: (*walk).upgrade},
+	{name: "needrestart", at: []int{atPackage, atCluster}, lossless: true, do: func(w *walk, x *walker) {
+		w.upgrade(x)
+		w.habit(x, "needrestart -l -r a")
 	}},
-	{name: "home", at: []int{atCluster}, lossless: true, do: func(w *walk, x *walker) {
-		w.must(x.name(), installKeepalived+" && ! test -e /var/lib/quorate/node.json")
-		x.station = atKeepalived
-	}},
-	{name: "upgrade", at: []int{atPackage, atCluster}, lossless: true, do: func(w *walk, x *walker) {
-		w.must(x.name(), "dpkg -i next.deb")
-	}},
-	{name: "remove", lossless: true, do: func(w *walk, x *walker) {
-		if x.station != atKeepalived {
-			w.must(x.name(), "! apt-get remove -y quorate >/tmp/out 2>&1 && grep 'without any keepalived' /tmp/out")
-		} else if x.installed {
-			w.must(x.name(), "apt-get purge -y quorate")
-			x.installed = false
+	{name: "distribution", racy: true, do: func(w *walk, x *walker) { w.habit(x, "bash distro.sh upgrade") }},
+	{name: "remove", at: []int{atKeepalived}, lossless: true, do: func(w *walk, x *walker) {
+		if x.installed {
+			w.must(x.name(), "bash distro.sh remove quorate")
+			x.installed, x.upgraded = false, false
 		}
 	}},
 	{name: "test", lossless: true, do: func(w *walk, x *walker) {
@@ -77,7 +67,8 @@ var moves = []move{
 		w.runRemedies(x)
 		w.reboot(x)
 	}},
-	{name: "role", racy: true, do: (*walk).role},
+	{name: "role", racy: true, do: func(w *walk, _ *walker) { w.role("reloaded") }},
+	{name: "restarting-role", racy: true, do: func(w *walk, _ *walker) { w.role("restarted") }},
 	{name: "restart", racy: true, do: func(w *walk, x *walker) {
 		w.swapPriority(x)
 		w.habit(x, w.write(x)+" && systemctl restart keepalived")
@@ -87,16 +78,6 @@ var moves = []move{
 		w.await(w.other(x))
 		w.habit(x, "sleep 3 && ! systemctl is-active nginx && systemctl start nginx keepalived && sleep 2")
 	}},
-	{name: "break", do: func(w *walk, x *walker) {
-		w.habit(x, "systemctl mask --now nginx && timeout 20 sh -c "+
-			"'until systemctl is-active keepalived | grep -x inactive; do sleep 0.2; done'")
-		w.await(w.other(x))
-		w.habit(x, "systemctl unmask nginx && systemctl start nginx")
-		if x.station == atCluster {
-			w.runRemedies(x)
-		}
-		w.habit(x, "systemctl start keepalived && sleep 2")
-	}},
 	{name: "reboot", racy: true, do: func(w *walk, x *walker) {
 		w.reboot(x)
 		w.settle()
@@ -104,18 +85,10 @@ var moves = []move{
 	}},
 }
 
-func (w *walk) forward(x *walker) {
-	switch convert := fmt.Sprintf(" --convert --address 192.168.2.%d", 209+x.n); {
-	case x.station == atKeepalived:
-		w.must(x.name(), install+" --allow-downgrades && test -s /usr/share/snmp/mibs/KEEPALIVED-MIB.txt")
-		x.installed = true
-	case w.other(x).station == atCluster:
-		w.must(w.other(x).name(), "clusterctl token create")
-		w.must(x.name(), "clusterctl join"+convert)
-	default:
-		w.must(x.name(), "clusterctl init"+convert)
-	}
-	x.station++
+// upgrade installs the next version of both packages, unless the host has it.
+func (w *walk) upgrade(x *walker) {
+	w.must(x.name(), "bash distro.sh install next")
+	x.upgraded = true
 }
 
 // swapPriority makes a host the backup if it is the owner, and the owner otherwise.
@@ -128,11 +101,11 @@ func (w *walk) swapPriority(x *walker) {
 }
 
 // role changes the password and the VIPs with Ansible, on all hosts at once, and then runs the role again.
-func (w *walk) role(*walker) {
+func (w *walk) role(handler string) {
 	w.password, w.second = w.password+1, !w.second
 	commands := map[string]string{}
 	for _, x := range w.pair {
-		commands[x.name()] = "bash road.sh role " + w.settings(x)
+		commands[x.name()] = "bash road.sh role " + w.settings(x) + " " + handler
 		commands[x.twin()] = commands[x.name()]
 	}
 	w.together(commands)

@@ -29,11 +29,29 @@ type walker struct {
 	n         int // 1 or 2
 	station   int
 	priority  int
-	installed bool // the package quorate
+	format    string // of its packages
+	installed bool   // the package quorate
+	upgraded  bool   // to the next version
 }
 
 func (x *walker) name() string { return fmt.Sprint("d", x.n) }
 func (x *walker) twin() string { return fmt.Sprint("k", x.n) }
+
+// program is what the host's keepalived.service must run.
+func (x *walker) program() string {
+	if x.station == atKeepalived {
+		return "keepalived"
+	}
+	return "clusterd"
+}
+
+// hasMembership is a command that succeeds if the host is a member exactly at the last station.
+func (x *walker) hasMembership() string {
+	if x.station == atCluster {
+		return "test -e /var/lib/quorate/node.json"
+	}
+	return "test ! -e /var/lib/quorate/node.json"
+}
 
 // walk moves a pair along the road. A second pair stays with keepalived, and shows what each habit must do.
 type walk struct {
@@ -41,22 +59,23 @@ type walk struct {
 	pair     [2]*walker
 	password int
 	second   bool // there is a second VIP
+	remedied bool // the remedies for a stopped keepalived have been run
 }
 
 // tour passes every station in both directions, and is the start of CI's walk.
-const tour = "forward:2,forward:1,forward:1,reload:2,forward:2,role:1,maintain:2,break:2,forget:1,refuse:1," +
-	"cold:1,reboot:1,back:2,home:1,back:2"
+const tour = "forward-over-vrid:2,forward:2,forward-over-password:1,forward:1,distribution:2,forward:1,needrestart:2," +
+	"forward:2,role:1,distribution:1,forget:1,refuse:1,cold:1,reboot:1,back:2,home-over-vip:1,back:2"
 
-// testWalk makes seeded moves on systemd hosts with the real packages.
-func testWalk(t *testing.T, dist, upgrade string) {
-	testenv.Need(t, "keepalived", "nginx", "curl", "jq", "apt-get", "apt-extracttemplates", "ansible-playbook")
+// testWalk makes seeded moves on systemd hosts with the real packages. One host of each pair has apt, and the other dnf.
+func testWalk(t *testing.T, dist, next string) {
+	testenv.Need(t, "keepalived", "nginx", "curl", "jq", "apt-get", "dnf", "createrepo_c", "rpmbuild", "needrestart",
+		"ansible-playbook")
 	w := &walk{hosts: freshHosts(t, "d1=192.168.2.210", "d2=192.168.2.211", "k1=192.168.2.220", "k2=192.168.2.221",
-		"client=192.168.2.10"), pair: [2]*walker{{n: 1, priority: 101}, {n: 2, priority: 100}}}
-	sh(t, `cp "$1"/*.deb testdata/{pair,road}.sh "$2/home" && cp "$3" "$2/home/next.deb"`, dist, w.dir, upgrade)
+		"client=192.168.2.10"), pair: [2]*walker{{n: 1, priority: 101, format: "deb"}, {n: 2, priority: 100, format: "rpm"}}}
+	w.provide(map[string]string{"this": dist, "next": next})
 	for _, x := range w.pair {
-		w.habit(x, "bash road.sh serve && "+w.write(x)+" && systemctl start keepalived")
+		w.habit(x, "bash distro.sh setup "+x.format+" && bash road.sh serve && "+w.write(x)+" && systemctl start keepalived")
 	}
-	w.must("d1", "bash pair.sh repack")
 	w.settle()
 	w.notified()
 
@@ -78,8 +97,11 @@ func testWalk(t *testing.T, dist, upgrade string) {
 	rnd := rand.New(rand.NewPCG(testenv.SoakSeeds(1), 0))
 	for seeded > 0 {
 		m, x := moves[rnd.IntN(len(moves))], w.pair[rnd.IntN(2)]
-		if rnd.IntN(4) == 0 { // otherwise most of the walk would stay near keepalived
-			m = moves[0]
+		switch rnd.IntN(4) {
+		case 0: // otherwise most of the walk would stay near keepalived
+			m = habits[0]
+		case 1, 2: // or consist of steps over flaws, of which there are many
+			m = habits[rnd.IntN(len(habits))]
 		}
 		if m.fits(x) {
 			w.make(m, x)
@@ -102,11 +124,33 @@ func (w *walk) make(m move, x *walker) {
 		w.must("client", fmt.Sprint("bash pair.sh end ", owner.n))
 	}
 	for _, x := range w.pair {
-		w.must(x.name(), "! systemctl cat keepalived | grep zz-quorate && ! findmnt /etc/keepalived/keepalived.conf")
+		w.must(x.name(), "bash distro.sh runs "+x.program()+" && "+x.hasMembership())
 	}
-	if got := w.notified(); !m.racy && (got["d1"] != got["k1"] || got["d2"] != got["k2"]) {
+	w.compareNotifications(m.racy)
+	w.breakNginx(w.owner())
+	w.settle()
+	w.compareNotifications(false)
+}
+
+func (w *walk) compareNotifications(racy bool) {
+	w.Helper()
+	if got := w.notified(); !racy && (got["d1"] != got["k1"] || got["d2"] != got["k2"]) {
 		w.fail("the notify scripts ran differently than under keepalived: %q", got)
 	}
+}
+
+// breakNginx has the check script stop keepalived, which must move the VIPs. It then repairs the host.
+func (w *walk) breakNginx(x *walker) {
+	w.Helper()
+	w.habit(x, "systemctl mask --now nginx && timeout 20 sh -c "+
+		"'until systemctl is-active keepalived | grep -x inactive; do sleep 0.2; done'")
+	w.await(w.other(x))
+	w.habit(x, "systemctl unmask nginx && systemctl start nginx")
+	if x.station == atCluster && !w.remedied {
+		w.runRemedies(x)
+		w.remedied = true
+	}
+	w.habit(x, "systemctl start keepalived")
 }
 
 func (w *walk) fail(format string, args ...any) {

@@ -5,49 +5,36 @@ import (
 	"path/filepath"
 )
 
-const keepalivedSummary = "quorate in place of the keepalived package"
+const keepalivedSummary = "quorate in place of keepalived"
 
 const keepalivedDescription = keepalivedSummary + `
-This package provides the program keepalived and keepalived.service, and runs
-the existing /etc/keepalived/keepalived.conf with quorate.
+This package makes the program keepalived and keepalived.service run quorate,
+with the existing /etc/keepalived/keepalived.conf. The package keepalived stays
+installed.
 
-To go back, install the package keepalived again.`
+To go back, remove this package.`
 
-// keepalived makes the package quorate-keepalived, which is the same for all architectures.
+// keepalived makes the package quorate-keepalived, which is the same for all architectures. It consists of its
+// scripts, and shares no file with the package keepalived.
 func (r *release) keepalived(format string) error {
 	src := func(name string) string { return filepath.Join(r.root, "deploy/keepalived", name) }
-	unit := src(format + ".service")
-	config := fields{"name": "quorate-keepalived", "arch": "all", "description": keepalivedDescription,
-		"conflicts": []string{"keepalived"}}
-	scripts := fields{"preremove": src("preremove"), "postremove": src("postremove")}
+	config := fields{"name": "quorate-keepalived", "arch": "all", "description": keepalivedDescription}
+	scripts := fields{"preinstall": src("preinstall"), "preremove": src("preremove")}
 	contents := []fields{r.directory("/etc/keepalived"),
-		{"src": "clusterd", "dst": "/usr/sbin/keepalived", "type": "symlink", "file_info": r.fileInfo(0o777)},
 		{"src": "quorate", "dst": "/usr/share/doc/quorate-keepalived", "type": "symlink", "file_info": r.fileInfo(0o777)}}
-	var tree []file
+	// "provides" is for the hosts without the package keepalived, on which other packages may depend.
 	if format == "deb" {
-		scripts["postinstall"] = src("finish")
+		maps.Copy(scripts, fields{"postinstall": src("postinstall"), "postremove": src("postremove")})
 		maps.Copy(config, fields{"depends": []string{"quorate (>= " + r.version + ")", "procps"},
-			"provides": []string{"keepalived (= 1:2.2.7)"}, "replaces": []string{"keepalived"},
-			// apt runs a config script only if the package has templates.
-			"deb": fields{"compression": compression,
-				"scripts": fields{"config": src("prepare"), "templates": src("templates")}}})
-		tree = []file{
-			{src: unit, dst: "/lib/systemd/system/keepalived.service", mode: 0o644},
-			{src: unit, dst: "/usr/share/quorate-keepalived/keepalived.service", mode: 0o644},
-			{src: src("lintian-overrides"), dst: "/usr/share/lintian/overrides/quorate-keepalived", mode: 0o644},
-			// Owning the file saves it when the old package is purged. It equals Debian's byte for byte,
-			// so dpkg keeps an edited one without asking.
-			{src: src("options"), dst: "/etc/default/keepalived", mode: 0o644, config: true},
-		}
+			"provides": []string{"keepalived (= 1:2.2.7)"}, "deb": fields{"compression": compression}})
+		contents = append(contents, r.contents([]file{
+			{src: src("lintian-overrides"), dst: "/usr/share/lintian/overrides/quorate-keepalived", mode: 0o644}})...)
 	} else {
-		scripts["preinstall"] = src("prepare")
 		rpm := rpmFields(keepalivedSummary)
-		rpm["scripts"] = fields{"posttrans": src("finish")} // the old package is erased after %post
-		// No "replaces": that is Obsoletes, with which any upgrade would install this package.
+		rpm["scripts"] = fields{"posttrans": src("postinstall")} // the previous version is erased after %post
 		maps.Copy(config, fields{"depends": []string{"/bin/sh", "quorate >= " + r.version},
 			"provides": []string{"keepalived = 2.2.7"}, "license": "Apache-2.0", "rpm": rpm})
-		tree = []file{{src: unit, dst: "/usr/lib/systemd/system/keepalived.service", mode: 0o644}}
 	}
-	config["scripts"], config["contents"] = scripts, append(contents, r.contents(tree)...)
+	config["scripts"], config["contents"] = scripts, contents
 	return r.nfpm(format, filepath.Join(r.out, "quorate-keepalived_"+r.version+"_all."+format), config)
 }

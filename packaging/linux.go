@@ -39,8 +39,9 @@ func (r *release) deb(arch string, tree []file) error {
 		// ip_vs is in the kernel's own package, and loaded by the kernel.
 		// procps has the /bin/kill that the units reload with.
 		"recommends": []string{"kmod", "procps"},
-		// The trigger finishes the way back from quorate-keepalived.
-		"deb":      fields{"compression": compression, "triggers": fields{"interest_noawait": []string{"/usr/sbin/keepalived"}}},
+		// The package keepalived has its program under the second name while quorate-keepalived diverts it.
+		"deb": fields{"compression": compression,
+			"triggers": fields{"interest_noawait": []string{"/usr/sbin/keepalived", "/usr/sbin/keepalived.distrib"}}},
 		"suggests": []string{"ipvsadm", "nftables", "bash-completion"},
 	})
 }

@@ -49,7 +49,7 @@ boot() {
 	if [ -n "$first" ]; then
 		touch var/lib/dpkg/status # a copy: somebody may install packages on the machine meanwhile
 		rm -rf .dockerenv usr/sbin/policy-rc.d var/lib/man-db/auto-update etc/init.d/* etc/systemd/system/*.wants etc/quorate \
-			var/lib/quorate etc/apt/apt.conf.d/20packagekit
+			var/lib/quorate etc/apt/apt.conf.d/{20packagekit,99needrestart} etc/dpkg/dpkg.cfg.d/needrestart
 		sed -i '/^quorate:/d' etc/passwd etc/shadow etc/group etc/gshadow
 		: >etc/fstab
 		echo "$name" >etc/hostname

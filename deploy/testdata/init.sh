@@ -26,6 +26,7 @@ mkdir var/lib/dpkg/info var/lib/dpkg/updates var/lib/dpkg/triggers
 touch var/lib/dpkg/status
 # Much work, of which nothing is shown here: manual pages' index, questions of packages, scripts of System V.
 rm -rf var/lib/man-db/auto-update etc/apt/apt.conf.d/70debconf etc/init.d/*
+rm -f etc/apt/apt.conf.d/99needrestart etc/dpkg/dpkg.cfg.d/needrestart
 rm -rf .dockerenv usr/sbin/policy-rc.d lib/modules
 ln -s "$(readlink "$dir/modroot/lib/modules")" lib/modules
 rm -rf etc/quorate var/lib/quorate etc/keepalived

@@ -14,10 +14,9 @@ serve) # a tutorial's scripts, outside the directories that the default script p
 		#!/bin/sh
 		systemctl --quiet is-active nginx || systemctl start nginx || systemctl stop keepalived
 	E
-	printf '#!/bin/sh\necho "$1" >>/root/notified-$(hostname)\n' >/usr/local/bin/notify
+	# The program that it leaves in the background keeps the script's output open.
+	printf '#!/bin/sh\necho "$1" >>/root/notified-$(hostname)\n[ "$1" != MASTER ] || sleep 600 &\n' >/usr/local/bin/notify
 	chmod 755 /usr/local/bin/{check-nginx,notify}
-	# With Debian's unit, systemd may kill the real keepalived's scripts at a stop, which makes it no reliable control.
-	sed -i '/^Type=/a KillMode=mixed' /lib/systemd/system/keepalived.service
 	systemctl enable nginx keepalived
 	systemctl start nginx
 	;;
@@ -61,18 +60,20 @@ write) # PRIORITY PASSWORD SECOND-VIP
 	[ "$4" = false ] || second=192.168.2.${net}1/24
 	bash "$0" template | sed "s/{{ priority }}/$2/; s/{{ password }}/$3/; s|{{ '.*|$second|" >$conf
 	;;
-role) # the same arguments; prints the number of changes
+role) # the same arguments, and reloaded or restarted; prints the number of changes
+	[ "$(cat /srv/format)" = deb ] && manager=apt || manager=dnf
 	bash "$0" template >/tmp/keepalived.conf.j2
 	cat >/tmp/play.yml <<-E
 		- hosts: localhost
 		  gather_facts: false
 		  tasks:
-		    - template: {src: keepalived.conf.j2, dest: $conf, mode: "0600"}
-		      notify: reload
+		    - $manager: {name: keepalived, state: present}
+		    - template: {src: keepalived.conf.j2, dest: $conf, mode: "0600", validate: keepalived -t -f %s}
+		      notify: apply
 		    - systemd: {name: keepalived, state: started, enabled: true}
 		  handlers:
-		    - name: reload
-		      systemd: {name: keepalived, state: reloaded}
+		    - name: apply
+		      systemd: {name: keepalived, state: $5}
 	E
 	LC_ALL=C.UTF-8 ANSIBLE_LOCAL_TEMP=/tmp/ansible ANSIBLE_REMOTE_TEMP=/tmp/ansible ansible-playbook /tmp/play.yml \
 		-e "priority=$2 password=$3 second=$4 ansible_python_interpreter=/usr/bin/python3" >/tmp/play.log 2>&1 </dev/null ||

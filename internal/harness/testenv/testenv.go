@@ -20,6 +20,7 @@ var debian = map[string]string{
 	"bird":          "bird2",
 	"bridge":        "iproute2",
 	"capinfos":      "wireshark-common",
+	"createrepo_c":  "createrepo-c",
 	"dig":           "bind9-dnsutils",
 	"editcap":       "wireshark-common",
 	"exim4":         "exim4-daemon-light",

@@ -92,6 +92,10 @@ type ClusterOptions struct {
 
 // Main is the whole program. Only the one that runs the cluster worker has it.
 func Main(cluster Cluster) {
+	if filepath.Base(os.Args[0]) == genhashName {
+		fmt.Fprintln(os.Stderr, "genhash:", execGenhash())
+		os.Exit(exitFatal)
+	}
 	cmd := command(cluster, memcap.Init())
 	if err := cmd.Execute(); err != nil {
 		var exit *exitError

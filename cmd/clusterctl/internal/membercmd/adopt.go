@@ -56,6 +56,9 @@ func (a *adoption) note() string {
 // been replaced.
 func planAdoption(ctx context.Context, c *cli.Session, name string, unrestricted bool) (*adoption, error) {
 	k, err := takeovercmd.Running(c)
+	if k.PID != 0 && c.Socket == api.DefaultSocket && api.StateDirInUse(c.Socket) == "" {
+		_ = takeovercmd.EnableClusterd(ctx) // the remedy below shows the cause of a failure
+	}
 	stateDir := api.StateDirInUse(c.Socket)
 	switch {
 	case err != nil:
