@@ -1,7 +1,6 @@
 package config
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"quorate/config/internal/lex"
+	"quorate/config/internal/source"
 	"quorate/config/internal/syntax"
 )
 
@@ -76,7 +76,7 @@ func hmacKey(d *decoder, s *syntax.Stmt) {
 	}
 	id, err := lex.ParseInt(w.Text, 1, 255)
 	if err != nil {
-		d.bad(w, "key", "syntax: key NUMBER SECRET, with a number from 1 to 255", err)
+		d.unusable(w, "key", "syntax: key NUMBER SECRET, with a number from 1 to 255", err)
 		return
 	}
 	if w, ok = d.arg(s, 2, "key"); !ok {
@@ -92,10 +92,10 @@ func hmacKey(d *decoder, s *syntax.Stmt) {
 			"a key with this number already exists")
 		return
 	}
-	if path, is := strings.CutPrefix(w.Text, keyFile); is {
-		if k.File = path; !strings.HasPrefix(path, "/") {
-			d.Errorf(w.Pos, "bad-value", "key", "use an absolute path",
-				"the path of the key file is not absolute")
+	if name, is := strings.CutPrefix(w.Text, keyFile); is {
+		if k.File, ok = source.Beside(d.src, w.Pos.File.String(), name); !ok {
+			d.Errorf(w.Pos, "bad-value", "key", "use an absolute path, such as file:/etc/keepalived/NAME",
+				"the path of the key file is not absolute, and the directory of this file on the director is unknown")
 			return
 		}
 	} else if k.Secret, err = HMACSecret(w.Text); err != nil {
@@ -109,8 +109,8 @@ func hmacKey(d *decoder, s *syntax.Stmt) {
 // key: behind hex:, or as they are. The error does not tell them.
 func HMACSecret(text string) (string, error) {
 	if digits, is := strings.CutPrefix(text, "hex:"); is {
-		b, err := hex.DecodeString(digits)
-		if err != nil {
+		b, ok := lex.ParseHex(digits)
+		if !ok {
 			return "", errors.New("the prefix \"hex:\" must be followed by pairs of hexadecimal digits")
 		}
 		text = string(b)

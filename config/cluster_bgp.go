@@ -300,7 +300,7 @@ func setRouterID(d *decoder, s *syntax.Stmt) {
 	}
 	a, err := netip.ParseAddr(w.Text)
 	if err != nil || !a.Is4() || !a.IsGlobalUnicast() && !a.IsLoopback() && !a.IsLinkLocalUnicast() {
-		d.bad(w, s.Keyword(), "use an IPv4 address that is unique to this director, even if the BGP "+
+		d.unusable(w, s.Keyword(), "use an IPv4 address that is unique to this director, even if the BGP "+
 			"sessions use IPv6",
 			fmt.Errorf("%q is not a unicast IPv4 address", lex.Shorten(w.Text)))
 		return
@@ -328,7 +328,7 @@ func (d *decoder) onLinkIP(w syntax.Word, kw string) (netip.Addr, bool) {
 	case a.Unmap().Is4():
 		return d.ip(w, kw)
 	}
-	d.bad(w, kw, "use a global or private address. For unnumbered BGP, let FRR or BIRD on the director run the "+
+	d.unusable(w, kw, "use a global or private address. For unnumbered BGP, let FRR or BIRD on the director run the "+
 		"session, and use kernel_table", fmt.Errorf("%s is a link-local IPv6 address, which is not supported",
 		lex.Shorten(w.Text)))
 	return netip.Addr{}, false
@@ -338,17 +338,17 @@ func (d *decoder) onLinkIP(w syntax.Word, kw string) (netip.Addr, bool) {
 func (d *decoder) routableIP(w syntax.Word, kw string) (netip.Addr, bool) {
 	const hint = "use a global or private unicast address"
 	if p, err := netip.ParsePrefix(w.Text); err == nil && !p.IsSingleIP() {
-		d.bad(w, kw, "list each address separately, without a prefix length",
+		d.unusable(w, kw, "list each address separately, without a prefix length",
 			fmt.Errorf("%s is a prefix, but only single addresses are supported", p))
 		return netip.Addr{}, false
 	}
 	if a, err := netip.ParseAddr(w.Text); err == nil && a.IsLinkLocalUnicast() {
-		d.bad(w, kw, hint, fmt.Errorf("%s is a link-local address, which is not supported", lex.Shorten(w.Text)))
+		d.unusable(w, kw, hint, fmt.Errorf("%s is a link-local address, which is not supported", lex.Shorten(w.Text)))
 		return netip.Addr{}, false
 	}
 	a, ok := d.ip(w, kw)
 	if ok && !a.IsGlobalUnicast() {
-		d.bad(w, kw, hint, fmt.Errorf("%s is not a routable unicast address", a))
+		d.unusable(w, kw, hint, fmt.Errorf("%s is not a routable unicast address", a))
 		return netip.Addr{}, false
 	}
 	return a, ok
@@ -366,7 +366,7 @@ func (d *decoder) community(w syntax.Word, kw string) (string, bool) {
 	for k, part := range parts {
 		n, err := strconv.ParseUint(part, 10, bits)
 		if err != nil || len(parts) == 1 {
-			d.bad(w, kw, "use ASN:N (each up to 65535), ASN:N:N (each up to 4294967295), no-export or no-advertise",
+			d.unusable(w, kw, "use ASN:N (each up to 65535), ASN:N:N (each up to 4294967295), no-export or no-advertise",
 				fmt.Errorf("%q is not a BGP community", lex.Shorten(w.Text)))
 			return "", false
 		}
@@ -374,7 +374,7 @@ func (d *decoder) community(w syntax.Word, kw string) (string, bool) {
 	}
 	value := strings.Join(parts, ":")
 	if value == "65535:0" {
-		d.bad(w, kw, "delete it; clusterctl drain sends this community when it is needed",
+		d.unusable(w, kw, "delete it; clusterctl drain sends this community when it is needed",
 			fmt.Errorf("%s is the graceful shutdown community, so routers would always avoid these routes", value))
 		return "", false
 	}
@@ -383,7 +383,7 @@ func (d *decoder) community(w syntax.Word, kw string) (string, bool) {
 
 func (d *decoder) activeVIP(w syntax.Word, kw string) (netip.Addr, bool) {
 	if !strings.ContainsAny(w.Text, ".:") {
-		d.bad(w, kw, `use the VIP's address; to announce the VIPs of a vrrp_instance, use "announce INSTANCE"`,
+		d.unusable(w, kw, `use the VIP's address; to announce the VIPs of a vrrp_instance, use "announce INSTANCE"`,
 			fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
 		return netip.Addr{}, false
 	}

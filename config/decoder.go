@@ -62,8 +62,9 @@ const (
 type decoder struct {
 	*diag.Sink
 	schema     *schema.Schema
-	rules      []rule          // indexed by schema.Keyword.Rule
-	id         string          // the director's config ID
+	rules      []rule // indexed by schema.Keyword.Rule
+	id         string // the director's config ID
+	src        Source
 	modes      Modes           // nil if the source does not know permissions
 	memo       *memoRun        // nil without Options.Memo
 	noServices bool            // see Options.NoServices
@@ -83,7 +84,8 @@ type decoder struct {
 	skipped      bool                // a service was skipped; see Options.Outline
 
 	// The open blocks.
-	owner   string // name of the top-level block
+	owner   string         // name of the top-level block
+	tracked map[string]Pos // the entries of its track lists
 	script  *Script
 	inst    *Instance
 	group   *SyncGroup
@@ -102,7 +104,7 @@ func (d *decoder) top(s *syntax.Stmt) {
 	if d.Full() {
 		return
 	}
-	d.owner, d.used = "", true
+	d.owner, d.tracked, d.used = "", nil, true
 	if s.IsBlock && len(s.Words) > 1 {
 		d.owner = s.Words[1].Text
 	}
@@ -124,12 +126,16 @@ func (d *decoder) walk(stmts []*syntax.Stmt) {
 
 func (d *decoder) statement(s *syntax.Stmt) {
 	d.Statement = s
+	if s.Def != nil && !s.Def.KnownTo227() && !d.NewerKeyword {
+		d.NewerKeyword = true
+		defer func() { d.NewerKeyword = false }()
+	}
 	if s.Def != nil && !d.renamed {
 		d.checkPunctuation(s, 2)
 	}
 	switch k := s.Def; {
 	case k != nil && len(s.Words) > 2 && s.Words[1].Text == "=":
-		d.Errorf(s.Words[1].Pos, "bad-value", k.Name, "delete the =",
+		d.Reactf(reactionToEquals(k), s.Words[1].Pos, "bad-value", k.Name, "delete the =",
 			"%s is followed by \"=\", and keepalived reads the \"=\" as the value", k.Name)
 	case k == nil:
 		if !d.obsolete(s) {
@@ -166,7 +172,7 @@ func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
 		}
 		for _, item := range s.Children {
 			if other := s.Scope.Lookup(item.Keyword()); other != nil && holdsAddresses(kw) {
-				d.Errorf(item.Pos, "unknown-keyword", other.Name, "move it after the } of "+kw,
+				d.Skipf(item.Pos, "unknown-keyword", other.Name, "move it after the } of "+kw,
 					"%s is a setting of %s and does not belong inside "+
 						"the %s block", other.Name, cmp.Or(s.Path(), "the top level"), kw)
 				continue

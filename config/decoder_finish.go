@@ -113,7 +113,7 @@ func (d *decoder) checkVRIDs() {
 		}
 		k := key{i.Interface.V, i.VRID.V, i.Family.V == 6, len(i.UnicastPeers) > 0, i.UnicastSrcIP.V}
 		if old := seen[k]; old != nil {
-			d.Errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id", "choose another number from 1 to 255",
+			d.Exitf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id", "choose another number from 1 to 255",
 				"virtual_router_id %d on %s is already used by vrrp_instance %s at %s", i.VRID.V,
 				i.Interface.V, old.Name, old.VRID.Pos)
 			continue

@@ -211,7 +211,7 @@ func includeCheck(d *decoder, s *syntax.Stmt) {
 		case "brace_match":
 			d.includeCheck.Brace = on
 		case "readable":
-			d.bad(syntax.Word{Text: name, Pos: w.Pos}, "include_check", "use \"read\" instead",
+			d.unusable(syntax.Word{Text: name, Pos: w.Pos}, "include_check", "use \"read\" instead",
 				fmt.Errorf("does not accept %q, although keepalived's manual lists it", name))
 		default:
 			d.oneOf(syntax.Word{Text: name, Pos: w.Pos}, "include_check", "read", "match", "wildcard_match",
@@ -358,7 +358,7 @@ func (d *decoder) badMillis(w syntax.Word, kw string, v schema.Spec, err error) 
 	} else {
 		err = fmt.Errorf("%q is not a number of milliseconds", lex.Shorten(w.Text))
 	}
-	d.bad(w, kw, fmt.Sprintf("use a number of milliseconds from %s to %s", v.Param(0), v.Param(1)), err)
+	d.unusable(w, kw, fmt.Sprintf("use a number of milliseconds from %s to %s", v.Param(0), v.Param(1)), err)
 	return false
 }
 

@@ -34,8 +34,9 @@ func (d *decoder) arg(s *syntax.Stmt, i int, what string) (syntax.Word, bool) {
 	if i < len(s.Words) {
 		return s.Words[i], true
 	}
+	reaction := reactionToNoValue(s.Path(), s.Keyword())
 	if s.Glued != "" {
-		d.Errorf(s.Pos, "missing-value", s.Keyword(), "put a space after "+s.Keyword(),
+		d.Reactf(reaction, s.Pos, "missing-value", s.Keyword(), "put a space after "+s.Keyword(),
 			"keepalived reads %s%s as one word, so %[1]s has no value", s.Keyword(), lex.Shorten(syntax.Literal(s.Glued)))
 		return syntax.Word{}, false
 	}
@@ -44,7 +45,7 @@ func (d *decoder) arg(s *syntax.Stmt, i int, what string) (syntax.Word, bool) {
 		if i == 1 && !strings.Contains(what, " ") {
 			hint += ": " + s.Keyword() + ` "` + strings.ToUpper(what) + `"`
 		}
-		d.Errorf(s.Pos, "missing-value", s.Keyword(), hint,
+		d.Reactf(reaction, s.Pos, "missing-value", s.Keyword(), hint,
 			"%s needs %s. The rest of the line is ignored, because # and ! start a comment", s.Keyword(), article(what))
 		return syntax.Word{}, false
 	}
@@ -52,7 +53,7 @@ func (d *decoder) arg(s *syntax.Stmt, i int, what string) (syntax.Word, bool) {
 	if i == 1 && !strings.Contains(what, " ") {
 		hint = "use: " + s.Keyword() + " " + strings.ToUpper(what)
 	}
-	d.Errorf(s.Pos, "missing-value", s.Keyword(), hint, "%s needs %s", s.Keyword(), article(what))
+	d.Reactf(reaction, s.Pos, "missing-value", s.Keyword(), hint, "%s needs %s", s.Keyword(), article(what))
 	return syntax.Word{}, false
 }
 
@@ -66,10 +67,13 @@ func article(what string) string {
 	return "a " + what
 }
 
-// put stores v and reports that an earlier line set the same thing: keepalived takes the
-// last one without a word.
+// put stores v and reports that an earlier line set the same thing. keepalived takes the last one too, except
+// for the keywords of firstCounts.
 func put[T any](d *decoder, s *syntax.Stmt, field *Value[T], v T, at Pos) {
-	if field.Set {
+	if field.Set && lex.HasField(firstCounts[s.Path()], s.Keyword()) {
+		d.WarnSkipf(s.Pos, "duplicate-keyword", s.Keyword(), "delete one of the two lines",
+			"%s is already set at %s; quorate uses the last line, but keepalived the first", s.Keyword(), field.Pos)
+	} else if field.Set {
 		old := field.Pos.String()
 		d.Warnf(s.Pos, "duplicate-keyword", s.Keyword(), "delete the line at "+old+", which is ignored",
 			"%s is already set at %s; this line replaces it", s.Keyword(), old)
@@ -77,8 +81,17 @@ func put[T any](d *decoder, s *syntax.Stmt, field *Value[T], v T, at Pos) {
 	*field = Value[T]{V: v, Set: true, Pos: at}
 }
 
-// bad reports a value that cannot be used.
+// bad reports a value that keepalived rejects too.
 func (d *decoder) bad(w syntax.Word, kw, hint string, err error) {
+	d.badValue(diag.Skips, w, kw, hint, err)
+}
+
+// unusable reports a value that quorate cannot use, and that keepalived may obey.
+func (d *decoder) unusable(w syntax.Word, kw, hint string, err error) {
+	d.badValue(diag.Untested, w, kw, hint, err)
+}
+
+func (d *decoder) badValue(reaction diag.Reaction, w syntax.Word, kw, hint string, err error) {
 	if strings.Contains(w.Text, "${") && slices.ContainsFunc(d.List,
 		func(f Diagnostic) bool { return f.Code == "undefined-variable" && f.Pos == w.Pos }) {
 		return // what it lacks was said
@@ -94,7 +107,7 @@ func (d *decoder) bad(w syntax.Word, kw, hint string, err error) {
 	} else if comma {
 		hint = "list one entry per line, without commas; " + hint
 	}
-	d.Errorf(w.Pos, code, kw, hint, "%s %s", kw, err)
+	d.Reactf(reaction, w.Pos, code, kw, hint, "%s %s", kw, err)
 }
 
 func integer(lo, hi int64, field intOf) setter {
@@ -248,7 +261,7 @@ func NamespaceName(name string) bool {
 
 func (d *decoder) namespace(w syntax.Word, kw string) bool {
 	if !NamespaceName(w.Text) {
-		d.bad(w, kw, `use a name that "ip netns list" prints`,
+		d.unusable(w, kw, `use a name that "ip netns list" prints`,
 			fmt.Errorf("%q is not a valid network namespace name", lex.Shorten(w.Text)))
 		return false
 	}
@@ -343,7 +356,7 @@ func (d *decoder) ip(w syntax.Word, kw string) (netip.Addr, bool) {
 		} else if strings.ContainsFunc(w.Text, unicode.IsLetter) && !strings.Contains(w.Text, ":") {
 			hint = "use an address, such as 192.168.2.240: host names are not resolved"
 		}
-		d.bad(w, kw, hint, fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
+		d.badValue(reactionToAddress(w.Text), w, kw, hint, fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
 		return netip.Addr{}, false
 	}
 	return a, true
@@ -382,7 +395,7 @@ func (d *decoder) name(s *syntax.Stmt) (syntax.Word, bool) {
 func (d *decoder) taken(s *syntax.Stmt, w syntax.Word) bool {
 	key := s.Keyword() + " " + w.Text
 	if at, ok := d.facts.names[key]; ok {
-		d.Errorf(w.Pos, "duplicate-name", s.Keyword(),
+		d.Skipf(w.Pos, "duplicate-name", s.Keyword(),
 			"give it another name; keepalived would ignore this block", "there is already a %s %q at %s",
 			s.Keyword(), w.Text, at)
 		return true
@@ -426,7 +439,7 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 		if strings.Count(s.Rest.Text, `"`)%2 != 0 {
 			return Command{}, false // the reader has reported it
 		}
-		d.Errorf(s.Pos, "unmatched-quote", kw, "close the quote on the same line",
+		d.Reactf(s.ReactionToQuote(), s.Pos, "unmatched-quote", kw, "close the quote on the same line",
 			"the command after %q has an unclosed quote", kw)
 		return Command{}, false
 	}
@@ -442,11 +455,11 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	}
 	switch {
 	case open:
-		d.Errorf(at, "unmatched-quote", kw, "close the quote inside the command",
+		d.Reactf(reactionToInnerQuote(parts[0].Text), at, "unmatched-quote", kw, "close the quote inside the command",
 			"the command after %q has an argument with an unclosed quote", kw)
 		return Command{}, false
 	case len(cmd.Argv) == 0 || cmd.Argv[0] == "":
-		d.Errorf(at, "missing-value", kw, "use the path of a program", "the command after %q is empty", kw)
+		d.Skipf(at, "missing-value", kw, "use the path of a program", "the command after %q is empty", kw)
 		return Command{}, false
 	}
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
@@ -484,7 +497,7 @@ func command(field func(*decoder) **Command) setter {
 			return
 		}
 		if old := *field(d); old != nil {
-			d.Warnf(s.Pos, "duplicate-name", s.Keyword(), "delete this line",
+			d.WarnSkipf(s.Pos, "duplicate-name", s.Keyword(), "delete this line",
 				"%s is already set at %s; this line is ignored", s.Keyword(), old.Pos)
 			return
 		}

@@ -32,7 +32,7 @@ func globalRules() []rule {
 				return
 			}
 			if w := s.Words[1]; len(w.Text) > 31 || w.Text == "" {
-				d.bad(w, "nftables", "use a name of 1 to 31 bytes",
+				d.unusable(w, "nftables", "use a name of 1 to 31 bytes",
 					fmt.Errorf("%q is not a valid table name", lex.Shorten(w.Text)))
 			} else {
 				put(d, s, &d.cfg.Global.Nftables, w.Text, w.Pos)
@@ -205,7 +205,7 @@ func schedulingRules(worker string, of func(*decoder) *Scheduling) []rule {
 			for _, w := range s.Words[1:] {
 				n, err := lex.ParseInt(w.Text, 0, maxCPU)
 				if err != nil {
-					d.bad(w, s.Keyword(), "use CPU numbers as listed in /proc/cpuinfo", err)
+					d.unusable(w, s.Keyword(), "use CPU numbers as listed in /proc/cpuinfo", err)
 					return
 				}
 				cpus = append(cpus, int(n))
@@ -476,7 +476,7 @@ func linkDelay(d *decoder, item *syntax.Stmt) {
 	}
 	for _, old := range d.cfg.Global.LinkDelays {
 		if old.Iface == delay.Iface {
-			d.Warnf(item.Pos, "duplicate-name", kw, "delete this line",
+			d.WarnSkipf(item.Pos, "duplicate-name", kw, "delete this line",
 				"the up and down delays of %s are already set at %s; this line is ignored", delay.Iface, old.Pos)
 			return
 		}

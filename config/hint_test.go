@@ -89,7 +89,7 @@ func TestHintsKeepService(t *testing.T) {
 		"a group of one": {file: pair("") + strings.Replace(group, "BODY", "", 1),
 			code: "single-member", want: "add the other instances", not: "delete"},
 		"peers in strict mode": {file: "global_defs {\n vrrp_strict\n}\n" +
-			pair(" unicast_peer {\n 10.0.0.12\n }"), code: "strict",
+			pair(" unicast_peer {\n 10.0.0.12\n }"), code: "version-dependent",
 			want: "delete vrrp_strict, on all routers"},
 		"a list of peers for all directors": {file: pair(" unicast_src_ip 10.0.0.11\n unicast_peer {\n 10.0.0.11\n 10.0.0.12\n }"), code: "own-address",
 			want: "prefix the line with @^d1", not: "delete"},

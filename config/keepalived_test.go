@@ -6,10 +6,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"quorate/config/internal/diag"
 	"quorate/config/internal/schema"
 	"quorate/internal/harness/testenv"
 )
@@ -126,5 +128,41 @@ func TestKeepalivedAgrees(t *testing.T) {
 	}
 	if compared < 500 {
 		t.Errorf("only %d examples compared", compared)
+	}
+}
+
+// keepalived exits at once if most keywords lack their value, and skips the others.
+func TestMissingValues(t *testing.T) {
+	testenv.Need(t, "keepalived")
+	keepalived, _ := testenv.Find("keepalived")
+	file, compared := filepath.Join(t.TempDir(), "k.conf"), 0
+	for _, p := range theSchema().Blocks {
+		for _, name := range p.Order {
+			k := p.Keywords[name]
+			if !k.IsStatement() || k.IsBlock() || !k.KnownTo227() {
+				continue
+			}
+			text, line := around(p.Path, name)
+			if strings.HasSuffix(p.Path, ".url") { // keepalived crashes without a path
+				text, line = around(p.Path, name+"\npath /")
+			}
+			ds := Lint("k", Files{"k": text}, Options{})
+			at := slices.IndexFunc(ds, func(d Diagnostic) bool { return d.Code == "missing-value" && int(d.Line) == line })
+			if at < 0 || ds[at].Keepalived == diag.Untested {
+				continue
+			}
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			cmd := exec.Command(keepalived, "-t", "-f", file)
+			out, _ := cmd.CombinedOutput()
+			status := cmd.ProcessState.ExitCode()
+			if compared++; (status == 2 || status < 0) != (ds[at].Keepalived == diag.Exits) {
+				t.Errorf("%s %s: keepalived -t ends with %d: %s", p.Path, name, status, out)
+			}
+		}
+	}
+	if compared < 150 {
+		t.Errorf("only %d keywords compared", compared)
 	}
 }

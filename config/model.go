@@ -44,6 +44,7 @@ type Config struct {
 	servers  []netip.Addr      // see SomeRealServers
 
 	skippedLines Diagnostics // see Skipped
+	droppedLines Diagnostics
 	asKeepalived bool
 }
 

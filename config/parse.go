@@ -121,7 +121,7 @@ func input(main string, src Source, opt Options) syntax.Input {
 func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics, []syntax.Word) {
 	in := input(main, src, opt)
 	in.Lines = how.lines
-	d := &decoder{Sink: in.Sink, id: opt.ConfigID, schema: in.Schema, rules: theRules(), cfg: &Config{},
+	d := &decoder{Sink: in.Sink, src: src, id: opt.ConfigID, schema: in.Schema, rules: theRules(), cfg: &Config{},
 		memo: how.memo, noServices: opt.NoServices, outline: opt.Outline, active: how.active}
 	if opt.ShareChecks && !opt.NoServices {
 		d.shared = map[checkKey]*Check{}

@@ -97,7 +97,7 @@ func openRealServer(d *decoder, s *syntax.Stmt) bool {
 }
 
 func (d *decoder) duplicateServer(w syntax.Word, key netip.AddrPort, at Pos) bool {
-	d.Errorf(w.Pos, "duplicate-name", "real_server",
+	d.Skipf(w.Pos, "duplicate-name", "real_server",
 		"merge the two blocks into one",
 		"real_server %s %d is already listed at %s", key.Addr(), key.Port(), at)
 	return false
@@ -271,7 +271,7 @@ func closeURL(d *decoder, s *syntax.Stmt) {
 		if s.Has("path") {
 			return // already reported there
 		}
-		d.Errorf(s.Pos, "missing-keyword", "path", "add: path /", "the url block has no \"path\" line")
+		d.Skipf(s.Pos, "missing-keyword", "path", "add: path /", "the url block has no \"path\" line")
 	}
 	if !d.url.Regex.Set && (d.url.NoMatch || len(d.url.Options) > 0 || d.url.MinOffset.Set ||
 		d.url.MaxOffset.Set) {

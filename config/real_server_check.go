@@ -326,7 +326,7 @@ func closeCheck(d *decoder, s *syntax.Stmt) {
 	k := d.check
 	need := func(ok bool, kw, hint string) {
 		if !ok && !s.Has(kw) { // a bad line has its own error
-			d.Errorf(s.Pos, "missing-keyword", kw, hint, "%s of real_server %s has no %s", k.Kind, d.rs, kw)
+			d.Skipf(s.Pos, "missing-keyword", kw, hint, "%s of real_server %s has no %s", k.Kind, d.rs, kw)
 		}
 	}
 	switch k.Kind {

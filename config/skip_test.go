@@ -36,6 +36,10 @@ func TestParseAsKeepalived(t *testing.T) {
 		{name: "replaced value", more: "priority 300", skipped: []string{"more.conf:1"}, priority: 100},
 		{name: "two files", before: "$P=80\nnonsense\n", more: "\n\npriority $P\n@d2 other\n@d1 mine", after: "}\n",
 			skipped: []string{"k.conf:2", "more.conf:5", "k.conf:11"}, priority: 80},
+		{name: "block in an unclosed list", more: "virtual_routes {\nvrrp_sync_group G {\n}",
+			skipped: []string{"more.conf:2"}, priority: 100},
+		{name: "unclosed quote", more: "priority 90 \"\nnotify \"/bin/true x", skipped: []string{"more.conf:1", "more.conf:2"},
+			priority: 90},
 		{name: "script that is defined too late", before: "vrrp_instance A {\n track_script {\n late\n }\n" +
 			" interface eth0\n virtual_router_id 8\n virtual_ipaddress {\n 192.0.2.11\n }\n}\n",
 			after: "vrrp_script late {\n script /bin/false\n}\n", skipped: []string{"k.conf:3"}, priority: 100},
@@ -79,5 +83,79 @@ func TestParseAsKeepalivedRefuses(t *testing.T) {
 		if !ds.HasErrors() {
 			t.Errorf("%s: accepted with %v", name, ds)
 		}
+	}
+}
+
+// hostFiles are a host's own files, with its environment.
+type hostFiles struct {
+	config.Files
+	env map[string]string
+}
+
+func (h hostFiles) Env(name string) (string, bool) { v, ok := h.env[name]; return v, ok }
+
+// readBothWays returns what the daemon and an import make of withLine.
+func readBothWays(more string, env map[string]string) (runs, imported *config.Config, ofDaemon, ofImport config.Diagnostics) {
+	src := hostFiles{config.Files{"/etc/k/k.conf": strings.Replace(withLine, "more", "d/more", 1),
+		"/etc/k/d/more.conf": more + "\n"}, env}
+	runs, ofDaemon = config.ParseAsKeepalived("/etc/k/k.conf", src, config.Options{})
+	text, ofImport := config.Merge("m", []string{"d1"}, map[string]string{"d1": "/etc/k/k.conf"},
+		func(string) config.Source { return src })
+	imported, _ = config.Parse("m", config.Files{"m": text}, config.Options{})
+	return runs, imported, ofDaemon, ofImport
+}
+
+func hmacBlock(key string) string { return "auth_hmac {\nkey 1 " + key + "\nactive_key 1\n}" }
+
+func TestKeysThatKeepalivedReads(t *testing.T) {
+	t.Parallel()
+	secret := strings.Repeat("\xab\x0c", 16)
+	for key, want := range map[string]config.HMACKey{
+		"file:key":        {File: "/etc/k/d/key"},
+		"hex:${_ENV KEY}": {Secret: secret},
+		`"hex:` + strings.Repeat("ab 0c ", 16) + `"`: {Secret: secret},
+		`"hex:` + strings.Repeat(" ABc ", 16) + `"`:  {Secret: secret},
+	} {
+		for _, other := range []string{"", "\nmisspelt"} { // with it, the importer reads the file for the daemon too
+			runs, imported, a, b := readBothWays(hmacBlock(key)+other, map[string]string{"KEY": strings.Repeat("ab0c", 16)})
+			if a.HasErrors() || b.HasErrors() {
+				t.Fatalf("%s: %s; %s", key, a.Errors(), b.Errors())
+			}
+			for _, cfg := range []*config.Config{runs, imported} {
+				if got := cfg.Instances[0].AuthHMAC.Keys[0]; got.File != want.File || got.Secret != want.Secret {
+					t.Errorf("%s: got %+v", key, got)
+				}
+			}
+		}
+	}
+}
+
+// A line that quorate cannot use, and that keepalived is not known to skip, is never left out by an import, nor
+// "as in keepalived" by the daemon.
+func TestLinesThatKeepalivedMayObey(t *testing.T) {
+	t.Parallel()
+	for more, daemonRuns := range map[string]bool{
+		hmacBlock("hex:${_ENV UNSET}"):                            false,
+		hmacBlock("short"):                                        false,
+		hmacBlock(strings.Repeat("x", 32) + "\nmode sometimes"):   false,
+		"authentication {\nauth_type PASS\nauth_pass ****\n}":     false,
+		"authentication {\nauth_type PASS\nauth_pass = secret\n}": false,
+		`notify_master "/bin/echo \"a"`:                           true,
+		"unicast_peer {\n192.0.2.2-3\n}":                          true,
+		"unicast_peer {\n192.0.2.2 min_ttl 9 max_ttl 1\n}":        true,
+		"unicast_src_ip 2001:db8::1":                              true,
+	} {
+		runs, _, ofDaemon, ofImport := readBothWays(more, nil)
+		if !ofImport.HasErrors() || len(runs.Dropped()) == 0 || ofDaemon.HasErrors() == daemonRuns {
+			t.Errorf("%s:\nimport: %v\ndaemon: %v\ndropped: %v", more, ofImport, ofDaemon, runs.Dropped())
+		}
+		for _, d := range slices.Concat(runs.Skipped(), ofImport) {
+			if d.Code == config.LeftOut || strings.Contains(d.Message, "skipped, as in keepalived") {
+				t.Errorf("%s: %v", more, d)
+			}
+		}
+	}
+	if _, _, _, ofImport := readBothWays(`notify "/bin/echo ${_ENV UNSET}"`, nil); !ofImport.HasErrors() {
+		t.Error("an import has dropped a variable that keepalived may have")
 	}
 }

@@ -61,7 +61,7 @@ func setDeadInterval(d *decoder, s *syntax.Stmt) {
 			err = errors.New("is shorter than 0.1 s")
 		}
 		if err != nil {
-			d.bad(w, s.Keyword(), `use "auto", a number of seconds from 0.1 to 10, or 0 for standard VRRP `+
+			d.unusable(w, s.Keyword(), `use "auto", a number of seconds from 0.1 to 10, or 0 for standard VRRP `+
 				`timing`, err)
 			return
 		}

@@ -31,7 +31,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 			} else if _, err := netip.ParsePrefix(w.Text); err == nil || lex.IsAddr(w.Text) {
 				hint = "list one address per line"
 			}
-			d.Errorf(w.Pos, "unknown-option", kw, hint, "unknown address option %q", lex.Shorten(w.Text))
+			d.Skipf(w.Pos, "unknown-option", kw, hint, "unknown address option %q", lex.Shorten(w.Text))
 			return a, false
 		}
 		switch w.Text {
@@ -43,7 +43,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 		var v syntax.Word
 		if k.Args != "-" {
 			if i++; i == len(item.Words) {
-				d.Errorf(w.Pos, "missing-value", kw, "use: "+w.Text+" "+k.Args, "%s needs a value", w.Text)
+				d.Skipf(w.Pos, "missing-value", kw, "use: "+w.Text+" "+k.Args, "%s needs a value", w.Text)
 				return a, false
 			}
 			v = item.Words[i]
@@ -95,7 +95,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 			a.option(w, v)
 		case "track_group":
 			if kw != "static_ipaddress" {
-				d.Errorf(w.Pos, "unknown-option", kw,
+				d.Skipf(w.Pos, "unknown-option", kw,
 					"remove track_group: a VIP always follows the state of its vrrp_instance",
 					"track_group is for static addresses only")
 				return a, false
@@ -160,7 +160,7 @@ func (d *decoder) prefix(w syntax.Word, kw string) (netip.Prefix, bool) {
 	host, _, _ := strings.Cut(w.Text, "/")
 	a, err := netip.ParseAddr(host)
 	if err != nil || a.Zone() != "" || a.Is4In6() {
-		d.bad(w, kw, "use an address such as 192.168.2.240/24 or 2001:db8::240/64",
+		d.badValue(reactionToAddress(host), w, kw, "use an address such as 192.168.2.240/24 or 2001:db8::240/64",
 			fmt.Errorf("%q is not an IP address", lex.Shorten(host)))
 		return netip.Prefix{}, false
 	}
@@ -215,11 +215,17 @@ func (d *decoder) closeAddresses(i *Instance) {
 	repeats := func(a Address, kw string) bool {
 		key := place{a.Prefix.Addr(), i.DevOf(a)}
 		at, is := seen[key]
-		if is {
+		switch {
+		case !is:
+			seen[key] = a.Pos
+		case kw == "virtual_ipaddress":
+			d.Add(Diagnostic{Severity: Warning, Code: "duplicate-address", Pos: a.Pos, Keyword: kw,
+				Keepalived: diag.Obeys, Hint: "delete this line on all routers",
+				Message: fmt.Sprintf("%s is already listed at %s; this line is ignored, but keepalived advertises "+
+					"the address twice", key.addr, at)})
+		default:
 			d.Warnf(a.Pos, "duplicate-address", kw, "delete this line",
 				"%s is already listed at %s; this line is ignored", key.addr, at)
-		} else {
-			seen[key] = a.Pos
 		}
 		return is
 	}
@@ -235,7 +241,7 @@ func (d *decoder) closeAddresses(i *Instance) {
 				"an advert carries at most %d addresses", maxVIPs)
 		}
 		if first := lines[0].Prefix.Addr(); first.Is4() != a.Prefix.Addr().Is4() {
-			d.Errorf(a.Pos, "mixed-families", kw,
+			d.Skipf(a.Pos, "mixed-families", kw,
 				"move it to virtual_ipaddress_excluded, or to a separate instance",
 				"%s is not in the same address family as the first VIP (%s). An advert cannot mix "+
 					"IPv4 and IPv6, so keepalived ignores this line", a.Prefix.Addr(), first)

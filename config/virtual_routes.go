@@ -68,7 +68,7 @@ func (l *lineWords) peek() string {
 
 func (l *lineWords) value(opt syntax.Word) (syntax.Word, bool) {
 	if !l.more() {
-		l.d.Errorf(opt.Pos, "missing-value", l.kw, "add a value after "+opt.Text, "%s needs a value",
+		l.d.Exitf(opt.Pos, "missing-value", l.kw, "add a value after "+opt.Text, "%s needs a value",
 			opt.Text)
 		return syntax.Word{}, false
 	}
@@ -146,7 +146,7 @@ func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
 		}
 		if digits := strings.TrimRight(x.Text, "nmus."); digits == "" ||
 			strings.Trim(digits, "0123456789.") != "" {
-			l.d.bad(x, l.kw, "use a time such as 20ms", fmt.Errorf("%s %q is not a time", w.Text,
+			l.d.unusable(x, l.kw, "use a time such as 20ms", fmt.Errorf("%s %q is not a time", w.Text,
 				lex.Shorten(x.Text)))
 			return o, false
 		}
@@ -163,7 +163,7 @@ func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
 	case "mark":
 		mark, mask, _ := strings.Cut(x.Text, "/")
 		if !isMark(mark) || (mask != "" && !isMark(mask)) {
-			l.d.bad(x, l.kw, "use a number, or NUMBER/MASK", fmt.Errorf(
+			l.d.unusable(x, l.kw, "use a number, or NUMBER/MASK", fmt.Errorf(
 				"%s %q is not a firewall mark", w.Text,
 				lex.Shorten(x.Text)))
 			return o, false
@@ -179,7 +179,7 @@ func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
 		lo, err1 := lex.ParseInt(a, 0, most)
 		hi, err2 := lex.ParseInt(b, 0, most)
 		if err1 != nil || err2 != nil || lo > hi {
-			l.d.bad(x, l.kw, "use FIRST-LAST", fmt.Errorf("%s %q is not a range", w.Text, lex.Shorten(x.Text)))
+			l.d.unusable(x, l.kw, "use FIRST-LAST", fmt.Errorf("%s %q is not a range", w.Text, lex.Shorten(x.Text)))
 			return o, false
 		}
 	default:
@@ -204,7 +204,7 @@ func (l *lineWords) unknown(w syntax.Word, place string) bool {
 	if n, ok := l.d.schema.Nearest(place, w.Text); ok {
 		hint = "did you mean " + n + "?"
 	}
-	l.d.Errorf(w.Pos, "unknown-option", l.kw, hint, "unknown option %q", lex.Shorten(w.Text))
+	l.d.Skipf(w.Pos, "unknown-option", l.kw, hint, "unknown option %q", lex.Shorten(w.Text))
 	return false
 }
 
@@ -334,7 +334,7 @@ func (d *decoder) routeFamily(r *Route, kw string) bool {
 	}
 	for _, a := range []netip.Addr{r.Via, r.Src} {
 		if a.IsValid() && a.Is6() != six && !strings.Contains(r.Text, "via inet") {
-			d.Errorf(r.Pos, "mixed-families", kw, "use addresses of one family",
+			d.Skipf(r.Pos, "mixed-families", kw, "use addresses of one family",
 				"%s does not match the address family of %s", a, r.Dest)
 			return false
 		}

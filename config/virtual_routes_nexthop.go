@@ -134,7 +134,7 @@ var encapWords = map[string][]string{
 // encap reads TYPE and what belongs to it; what follows is the route's again.
 func (l *lineWords) encap(opt syntax.Word) (e Encap, ok bool) {
 	bad := func(w syntax.Word, hint, format string, args ...any) (Encap, bool) {
-		l.d.bad(w, l.kw, hint, fmt.Errorf("encap: "+format, args...))
+		l.d.unusable(w, l.kw, hint, fmt.Errorf("encap: "+format, args...))
 		return e, false
 	}
 	w, ok := l.value(opt)
@@ -228,7 +228,7 @@ func (l *lineWords) encapNumber(opt syntax.Word, what string, most int64, set fu
 	}
 	n, err := strconv.ParseUint(x.Text, 0, 63)
 	if err != nil || n > uint64(most) {
-		l.d.bad(x, l.kw, fmt.Sprintf("use a number from 0 to %d", most),
+		l.d.unusable(x, l.kw, fmt.Sprintf("use a number from 0 to %d", most),
 			fmt.Errorf("encap: %s %q is not a number from 0 to %d", what, lex.Shorten(x.Text), most))
 		return false
 	}

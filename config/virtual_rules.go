@@ -86,7 +86,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 			case "table", "lookup":
 				ok = choose(w)
 				if r.Table = o.Value; o.Value == "0" {
-					d.bad(l.words[at], kw, "use the number or the name of a table",
+					d.unusable(l.words[at], kw, "use the number or the name of a table",
 						fmt.Errorf("table cannot be 0"))
 					ok = false
 				}
@@ -104,7 +104,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 		}
 	}
 	if r.Table == "" && r.Action == "" {
-		d.Errorf(item.Pos, "missing-value", kw, "add: table NUMBER",
+		d.Skipf(item.Pos, "missing-value", kw, "add: table NUMBER",
 			"the rule has no table and no other action")
 		return r, false
 	}
@@ -123,7 +123,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 	}
 	if goTo.Text != "" {
 		if n, _ := lex.ParseInt(goTo.Text, 0, 1<<32); r.Preference >= 0 && n <= r.Preference {
-			d.bad(goTo, kw, "use the preference of a later rule",
+			d.unusable(goTo, kw, "use the preference of a later rule",
 				fmt.Errorf(`"goto %d" must jump forward, to a preference number above `+
 					`this rule's (%d)`, n, r.Preference))
 			return r, false

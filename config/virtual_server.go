@@ -158,7 +158,7 @@ func method(field textOf, tunnel func(*decoder) **Tunnel) setter {
 			}
 		}
 		bad := func(hint, format string, args ...any) {
-			d.Errorf(t.Pos, "bad-value", s.Keyword(), hint, format, args...)
+			d.Skipf(t.Pos, "bad-value", s.Keyword(), hint, format, args...)
 		}
 		switch {
 		case t.Type == "gue" && t.Port == 0:
@@ -185,7 +185,7 @@ func persistence(d *decoder, s *syntax.Stmt) {
 			now = fmt.Sprintf("the earlier value %d (set at "+
 				"%s) still applies", d.vs.Persistence.V, d.vs.Persistence.Pos)
 		}
-		d.Warnf(w.Pos, "out-of-range", s.Keyword(), "delete the line",
+		d.WarnSkipf(w.Pos, "out-of-range", s.Keyword(), "delete the line",
 			"persistence_timeout 0 has no effect, as in keepalived: %s", now)
 		return
 	}
@@ -199,7 +199,7 @@ func granularity(d *decoder, s *syntax.Stmt) {
 	}
 	if n, err := lex.ParseInt(w.Text, 1, 128); err == nil {
 		if d.vs.Addr.V.Is4() {
-			d.bad(w, s.Keyword(), "use a netmask such as 255.255.255.0",
+			d.unusable(w, s.Keyword(), "use a netmask such as 255.255.255.0",
 				fmt.Errorf("%q is a prefix length, which is valid only for an IPv6 service", lex.Shorten(w.Text)))
 			return
 		}
@@ -390,7 +390,7 @@ func (d *decoder) family(v *VirtualServer, a Value[netip.Addr], kind, kw string)
 		return
 	}
 	if kind != "TUN" {
-		d.Errorf(a.Pos, "mixed-families", kw, "use an address of the same family, or lvs_method TUN",
+		d.Skipf(a.Pos, "mixed-families", kw, "use an address of the same family, or lvs_method TUN",
 			"%s %s does not match the address family of virtual_server %s, and lvs_method %s cannot "+
 				"translate between families", kw, a.V, v, kind)
 		return

@@ -60,14 +60,14 @@ func schedFlag(d *decoder, s *syntax.Stmt) {
 	kw := s.Keyword()
 	d.vs.SchedFlags = append(d.vs.SchedFlags, kw)
 	if algo, _, ok := strings.Cut(kw, "-"); ok && algo != "flag" && d.vs.LBAlgo.V != algo {
-		d.Errorf(s.Pos, "ignored", kw, `add "lb_algo `+algo+`" above this line`,
+		d.Skipf(s.Pos, "ignored", kw, `add "lb_algo `+algo+`" above this line`,
 			`%s needs "lb_algo %s" earlier in the block`, kw, algo)
 	}
 }
 
 func (d *decoder) afterSorry(s *syntax.Stmt) bool {
 	if d.vs.SorryServer == nil {
-		d.Errorf(s.Pos, "ignored", s.Keyword(), "put sorry_server above this line",
+		d.Skipf(s.Pos, "ignored", s.Keyword(), "put sorry_server above this line",
 			"%s needs a sorry_server above it", s.Keyword())
 		return false
 	}
@@ -317,7 +317,7 @@ func (d *decoder) checkServices() {
 	f := &d.facts
 	for _, g := range f.groups {
 		if !d.hasServerGroup(g.V) {
-			d.Errorf(g.Pos, "unknown-group", "virtual_server", "define virtual_server_group "+g.V,
+			d.Skipf(g.Pos, "unknown-group", "virtual_server", "define virtual_server_group "+g.V,
 				"there is no virtual_server_group %q; keepalived would ignore this service", lex.Shorten(g.V))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
 	"quorate/config/internal/syntax"
 )
@@ -98,6 +99,7 @@ func trackInterface(d *decoder, item *syntax.Stmt) {
 	if !ok || !d.ifname(item.Words[0], "track_interface") {
 		return
 	}
+	d.noteTrack(t, "track_interface")
 	if t.Weight.V != 0 {
 		d.inst.WeightedIfaces = append(d.inst.WeightedIfaces, t)
 		return
@@ -118,7 +120,7 @@ func closeAuth(d *decoder, s *syntax.Stmt) {
 		return child.Keyword() == "auth_pass" || d.meant(child) == "auth_pass"
 	}
 	if !i.AuthPass.Set && i.AuthType.Set && !slices.ContainsFunc(s.Children, refused) {
-		d.Errorf(s.Pos, "missing-keyword", "auth_pass", "add: auth_pass PASSWORD (1 to 8 bytes)",
+		d.Skipf(s.Pos, "missing-keyword", "auth_pass", "add: auth_pass PASSWORD (1 to 8 bytes)",
 			"authentication has no auth_pass")
 	}
 	if n := len(i.AuthPass.V); n > 8 {
@@ -142,7 +144,7 @@ func closeInstance(d *decoder, s *syntax.Stmt) {
 		if written(kw) {
 			return // it is there, with a value that was refused: reported already
 		}
-		d.Errorf(s.Pos, "missing-keyword", kw, hint, "vrrp_instance %s has no %s", i.Name, kw)
+		d.Exitf(s.Pos, "missing-keyword", kw, hint, "vrrp_instance %s has no %s", i.Name, kw)
 	}
 	if !i.VRID.Set {
 		missing("virtual_router_id",
@@ -257,7 +259,7 @@ func (d *decoder) finishInstance(i *Instance) {
 	if no := i.NoVirtualIPAddress; no.V && !no.Set {
 		const hint = "add: virtual_ipaddress { ADDRESS/LENGTH }"
 		if i.Version.V == 3 { // keepalived 2.2.7, measured
-			d.Errorf(no.Pos, "no-address", "virtual_ipaddress", hint+", or use version 2",
+			d.Exitf(no.Pos, "no-address", "virtual_ipaddress", hint+", or use version 2",
 				"vrrp_instance %s has no virtual IP address; with VRRP version 3, keepalived does not start", i.Name)
 		} else {
 			d.Warnf(no.Pos, "no-address", "virtual_ipaddress",
@@ -292,24 +294,7 @@ func (d *decoder) finishInstance(i *Instance) {
 	inherit(&i.SMTPAlert, false, g.SMTPAlertVRRP, g.SMTPAlert)
 	def(&i.AdvertInt, time.Second)
 
-	advert := i.AdvertInt
-	refuse := func(hint, format string, args ...any) {
-		d.Errorf(advert.Pos, "out-of-range", "advert_int", hint, format, args...)
-		i.AdvertInt = Value[time.Duration]{V: time.Second}
-	}
-	switch {
-	case i.Version.V == 2 && advert.V%time.Second != 0: // RFC 3768 5.3.7: a byte of seconds
-		refuse("use whole seconds, or use version 3",
-			"advert_int %s: VRRP version 2 supports only whole seconds from 1 to 255", lex.FormatSeconds(advert.V))
-	case i.Version.V == 3 && advert.V > 40950*time.Millisecond: // RFC 9568 5.2.7: 12 bits of centiseconds
-		refuse("use a number of seconds from 0.01 to 40.95",
-			"advert_int %s is outside the range that VRRP version 3 supports (0.01..40.95 seconds)",
-			lex.FormatSeconds(advert.V))
-	case i.Version.V == 3 && advert.V%(10*time.Millisecond) != 0:
-		refuse("use at most two decimal places", "advert_int %s: VRRP version 3 expresses the interval "+
-			"in whole hundredths of a second",
-			lex.FormatSeconds(advert.V))
-	}
+	d.checkAdvertInt(i)
 	if i.Version.V == 3 && i.AuthType.Set {
 		// RFC 9568 1.5
 		d.Warnf(i.AuthType.Pos, "ignored", "authentication",
@@ -335,6 +320,30 @@ func (d *decoder) finishInstance(i *Instance) {
 	}
 }
 
+// checkAdvertInt refuses an interval that the instance's adverts cannot carry. keepalived uses the nearest
+// one that they can.
+func (d *decoder) checkAdvertInt(i *Instance) {
+	const unit3, most3 = 10 * time.Millisecond, 40950 * time.Millisecond // RFC 9568 5.2.7
+	advert := i.AdvertInt
+	refuse := func(used time.Duration, hint, format string) {
+		d.Add(Diagnostic{Severity: Error, Code: "out-of-range", Pos: advert.Pos, Keyword: "advert_int", Hint: hint,
+			Message:    fmt.Sprintf(format, lex.FormatSeconds(advert.V)),
+			Keepalived: diag.Skips, Instead: "advert_int " + lex.FormatSeconds(used)})
+		i.AdvertInt = Value[time.Duration]{V: time.Second}
+	}
+	switch {
+	case i.Version.V == 2 && advert.V%time.Second != 0: // RFC 3768 5.3.7: a byte of seconds
+		refuse(max(advert.V.Round(time.Second), time.Second), "use whole seconds, or use version 3",
+			"advert_int %s: VRRP version 2 supports only whole seconds from 1 to 255")
+	case i.Version.V == 3 && advert.V > most3:
+		refuse(most3, "use a number of seconds from 0.01 to 40.95",
+			"advert_int %s is outside the range that VRRP version 3 supports (0.01..40.95 seconds)")
+	case i.Version.V == 3 && advert.V%unit3 != 0:
+		refuse(advert.V.Round(unit3), "use at most two decimal places",
+			"advert_int %s: VRRP version 3 expresses the interval in whole hundredths of a second")
+	}
+}
+
 // enforceStrict takes away from an instance what vrrp_strict or strict_mode does not allow, and
 // says so where it was asked for (keepalived 2.2.7, measured). What only global_defs asks for goes
 // without a word.
@@ -351,9 +360,8 @@ func (d *decoder) enforceStrict(i *Instance) {
 		i.AuthType, i.AuthPass = Value[string]{}, Value[string]{}
 	}
 	if len(i.UnicastPeers) > 0 {
-		d.Errorf(i.UnicastPeers[0].Pos, "strict", "unicast_peer", "delete vrrp_strict, on all routers",
-			"unicast_peer is not allowed in strict mode, because the RFC defines only multicast. "+
-				"keepalived does not start with this setting")
+		d.Warnf(i.UnicastPeers[0].Pos, "version-dependent", "unicast_peer", "delete vrrp_strict, on all routers",
+			"quorate and keepalived 2.2.7 use unicast_peer in strict mode, but keepalived 2.4 does not start")
 	}
 	if i.PreemptDelay.V != 0 {
 		drop(i.PreemptDelay.Pos, "preempt_delay", "the RFC defines no preemption delay")
@@ -369,7 +377,7 @@ func (d *decoder) enforceStrict(i *Instance) {
 		i.State.V = map[bool]string{true: "MASTER", false: "BACKUP"}[owner]
 	}
 	if len(i.VIPs) == 0 && i.NoVirtualIPAddress.V {
-		d.Errorf(i.NoVirtualIPAddress.Pos, "strict", "virtual_ipaddress",
+		d.Exitf(i.NoVirtualIPAddress.Pos, "strict", "virtual_ipaddress",
 			"add: virtual_ipaddress { ADDRESS/LENGTH }, or delete vrrp_strict on all routers",
 			"vrrp_instance %s has no virtual IP address, which strict mode does not allow; keepalived does not start", i.Name)
 	}

@@ -75,8 +75,26 @@ func trackList(kw string, lo, hi int64, list func(*decoder) *[]Track) setter {
 	return func(d *decoder, item *syntax.Stmt) {
 		if t, ok := d.trackLine(item, kw, lo, hi, kw == "track_interface"); ok {
 			*list(d) = append(*list(d), t)
+			d.noteTrack(t, kw)
 		}
 	}
+}
+
+// noteTrack reports a tracker that the open block lists again. checkTracks does that for scripts.
+func (d *decoder) noteTrack(t Track, kw string) {
+	if !lex.HasField("track_interface track_file track_process", kw) {
+		return
+	}
+	key := kw + " " + t.Name
+	if first, again := d.tracked[key]; again {
+		d.WarnSkipf(t.Pos, "duplicate-keyword", kw, "delete one of the two lines",
+			"%s is already tracked at %s; keepalived ignores this line, but quorate does not", t.Name, first)
+		return
+	}
+	if d.tracked == nil {
+		d.tracked = map[string]Pos{}
+	}
+	d.tracked[key] = t.Pos
 }
 
 func timerExpired(d *decoder, s *syntax.Stmt) {
@@ -93,8 +111,8 @@ func peer(d *decoder, item *syntax.Stmt) {
 	w := d.bare(item.Words[0], kw)
 	a, err := netip.ParseAddr(w.Text)
 	if err != nil || a.Is4In6() {
-		d.bad(w, kw, "use the IP address of another director or VRRP router", fmt.Errorf("%q is not an IP address",
-			lex.Shorten(w.Text)))
+		d.badValue(reactionToAddress(w.Text), w, kw, "use the IP address of another director or VRRP router",
+			fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
 		return
 	}
 	i := d.inst
@@ -104,7 +122,7 @@ func peer(d *decoder, item *syntax.Stmt) {
 			fmt.Errorf("%s does not match the address family of the first peer, %s", a, i.UnicastPeers[0].Addr))
 		return
 	case a.IsMulticast():
-		d.bad(w, kw, "use the peer's unicast address", fmt.Errorf("%s is a multicast address", a))
+		d.unusable(w, kw, "use the peer's unicast address", fmt.Errorf("%s is a multicast address", a))
 		return
 	}
 	if len(i.UnicastPeers) == maxPeers {
@@ -141,7 +159,7 @@ func peer(d *decoder, item *syntax.Stmt) {
 		}
 	}
 	if p.MinTTL.V > p.MaxTTL.V {
-		d.bad(syntax.Word{Pos: p.MinTTL.Pos}, kw, "set min_ttl no higher than max_ttl",
+		d.unusable(syntax.Word{Pos: p.MinTTL.Pos}, kw, "set min_ttl no higher than max_ttl",
 			fmt.Errorf("min_ttl %d is above max_ttl %d", p.MinTTL.V, p.MaxTTL.V))
 	}
 	i.UnicastPeers = append(i.UnicastPeers, p)
@@ -180,7 +198,7 @@ func vmac(d *decoder, s *syntax.Stmt) {
 		case v.Name == "" && d.ifname(w, kw):
 			v.Name = w.Text
 			if strings.Contains(w.Text, ":") {
-				d.bad(w, kw, "use a name without a colon, or a complete MAC address",
+				d.unusable(w, kw, "use a name without a colon, or a complete MAC address",
 					fmt.Errorf("%q is not a valid interface name", lex.Shorten(w.Text)))
 				return
 			}
@@ -232,7 +250,7 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 		switch w.Text {
 		case "bridge", "private", "vepa":
 			if mode {
-				d.bad(w, kw, `use only one mode: "bridge", "private" or "vepa"`, fmt.Errorf("already "+
+				d.unusable(w, kw, `use only one mode: "bridge", "private" or "vepa"`, fmt.Errorf("already "+
 					"has the mode %s",
 					v.IPVLAN))
 				return
@@ -256,7 +274,7 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 					return
 				}
 				if v.Addr.IsValid() {
-					d.bad(w, kw, "use one address", fmt.Errorf("already has the address %s", v.Addr))
+					d.unusable(w, kw, "use one address", fmt.Errorf("already has the address %s", v.Addr))
 					return
 				}
 				v.Addr = p
@@ -264,7 +282,7 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 			}
 		}
 		if v.Name != "" {
-			d.bad(w, kw, "syntax: use_ipvlan [NAME] [ADDRESS/LENGTH] [bridge|private|vepa]",
+			d.unusable(w, kw, "syntax: use_ipvlan [NAME] [ADDRESS/LENGTH] [bridge|private|vepa]",
 				fmt.Errorf("does not accept %q", lex.Shorten(w.Text)))
 			return
 		}

@@ -13,7 +13,8 @@ func groupRules() []rule {
 	const G = "vrrp_sync_group"
 	return []rule{
 		{block: "", keyword: G, args: 1, open: openGroup, close: closeGroup},
-		{block: G, keyword: "group", each: wordList(func(d *decoder) *[]Value[string] { return &d.group.Members })},
+		{block: G, keyword: "group", open: openMembers,
+			each: wordList(func(d *decoder) *[]Value[string] { return &d.group.Members })},
 		{block: G, keyword: "track_interface", each: trackList("track_interface", -253, 253,
 			func(d *decoder) *[]Track { return &d.group.TrackIfaces })},
 		{block: G, keyword: "track_script", each: trackList("track_script", -253, 253, func(d *decoder) *[]Track { return &d.group.TrackScripts })},
@@ -42,12 +43,20 @@ func openGroup(d *decoder, s *syntax.Stmt) bool {
 	return true
 }
 
+func openMembers(d *decoder, s *syntax.Stmt) bool {
+	if len(d.group.Members) > 0 {
+		d.WarnSkipf(s.Pos, "duplicate-keyword", "group", "list all members in one group block",
+			"vrrp_sync_group %s has members already; keepalived ignores this block and the lines after it", d.group.Name)
+	}
+	return true
+}
+
 func closeGroup(d *decoder, s *syntax.Stmt) {
 	g := d.group
 	d.group = nil
 	switch len(g.Members) {
 	case 0:
-		d.Errorf(s.Pos, "missing-keyword", "group", "add: group { INSTANCE INSTANCE }",
+		d.Skipf(s.Pos, "missing-keyword", "group", "add: group { INSTANCE INSTANCE }",
 			"vrrp_sync_group %s has no members; keepalived removes it", g.Name)
 	case 1:
 		if len(s.Children) == 1 { // otherwise its scripts and trackers are what it is for
@@ -111,7 +120,7 @@ func closeGARPGroup(d *decoder, s *syntax.Stmt) {
 			found = found || listed(o.Interface) || slices.ContainsFunc(o.Interfaces, listed)
 		}
 		if found {
-			d.Warnf(name.Pos, "duplicate-name", "garp_group", "list it once",
+			d.WarnSkipf(name.Pos, "duplicate-name", "garp_group", "list it once",
 				"%s is already in a garp_group; this entry is ignored, as in keepalived", name.V)
 		}
 		return found
@@ -150,13 +159,13 @@ func (d *decoder) checkGroups() {
 				if !d.Full() { // the search is slow, and the error would be dropped
 					hint = didYouMean(m.V, names, hint)
 				}
-				d.Errorf(m.Pos, "unknown-instance", "group", hint,
+				d.Skipf(m.Pos, "unknown-instance", "group", hint,
 					"there is no vrrp_instance %q; keepalived would omit it from vrrp_sync_group %s",
 					lex.Shorten(m.V), g.Name)
 				continue
 			}
 			if old := owner[m.V]; old != nil {
-				d.Errorf(m.Pos, "duplicate-member", "group", "list each instance in one group only",
+				d.Skipf(m.Pos, "duplicate-member", "group", "list each instance in one group only",
 					"vrrp_instance %s is already a member of vrrp_sync_group %s at %s", m.V, old.Name,
 					old.Pos)
 				continue

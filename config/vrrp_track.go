@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
 	"quorate/config/internal/schema"
 	"quorate/config/internal/syntax"
@@ -49,7 +50,7 @@ func openScript(d *decoder, s *syntax.Stmt) bool {
 		return false
 	}
 	if at, ok := d.facts.names[s.Keyword()+" "+w.Text]; ok { // keepalived reads both, and looks for the first by name (2.2.7, measured)
-		d.Warnf(w.Pos, "duplicate-name", s.Keyword(), "delete or rename one of the two blocks",
+		d.WarnSkipf(w.Pos, "duplicate-name", s.Keyword(), "delete or rename one of the two blocks",
 			"there is already a vrrp_script %q at %s; this duplicate is ignored, as in keepalived",
 			w.Text, at)
 		return false
@@ -76,7 +77,7 @@ func closeScript(d *decoder, s *syntax.Stmt) {
 		if s.Has("script") {
 			return // already reported there
 		}
-		d.Errorf(s.Pos, "missing-keyword", "script", `add: script "/path/to/program arguments", or a built-in `+
+		d.Skipf(s.Pos, "missing-keyword", "script", `add: script "/path/to/program arguments", or a built-in `+
 			"check such as: TCP_CHECK { connect_port 80 }",
 			"vrrp_script %s has no script", sc.Name)
 	}
@@ -108,7 +109,7 @@ func (d *decoder) trackLine(item *syntax.Stmt, kw string, lo, hi int64, reverseO
 		return t, false
 	}
 	if len(words) < 2 {
-		d.Errorf(words[0].Pos, "missing-value", kw, "syntax: weight NUMBER",
+		d.Skipf(words[0].Pos, "missing-value", kw, "syntax: weight NUMBER",
 			`"weight" must be followed by a number from %d to %d`, lo, hi)
 		return t, false
 	}
@@ -178,7 +179,7 @@ func trackerRules() []rule {
 				return true
 			}, close: func(d *decoder, s *syntax.Stmt) {
 				if f := lastOf(d.cfg.TrackFiles); !f.File.Set {
-					d.Errorf(s.Pos, "missing-keyword", "file", "add: file /path/to/file",
+					d.Skipf(s.Pos, "missing-keyword", "file", "add: file /path/to/file",
 						"%s %s has no file", s.Keyword(), f.Name)
 				}
 			}},
@@ -200,7 +201,7 @@ func closeTrackProcess(d *decoder, s *syntax.Stmt) {
 	p := lastOf(d.cfg.TrackProcesses)
 	def(&p.Quorum, 1)
 	if len(p.Process) == 0 {
-		d.Errorf(s.Pos, "missing-keyword", "process", "add: process PROGRAM",
+		d.Skipf(s.Pos, "missing-keyword", "process", "add: process PROGRAM",
 			"vrrp_track_process %s has no process", p.Name)
 	}
 	if p.QuorumMax.Set && p.QuorumMax.V < p.Quorum.V && p.Quorum.Set {
@@ -248,7 +249,7 @@ func bfdRules() []rule {
 				return false
 			}
 			if len(w.Text) > 31 {
-				d.bad(w, B, "shorten it to 31 bytes", fmt.Errorf("name %q has %d bytes, which is %w 1..31",
+				d.unusable(w, B, "shorten it to 31 bytes", fmt.Errorf("name %q has %d bytes, which is %w 1..31",
 					lex.Shorten(w.Text), len(w.Text), lex.ErrRange))
 			}
 			d.cfg.BFDs = append(d.cfg.BFDs, &BFD{Name: w.Text, Pos: s.Pos})
@@ -314,18 +315,19 @@ func (d *decoder) checkTracks() {
 			if !ok {
 				hint := didYouMean(t.Name, names, "define it above: vrrp_script "+t.Name+" { script \"...\" }")
 				d.Add(Diagnostic{Severity: Warning, Code: "unknown-script", Pos: t.Pos, Keyword: "track_script", Hint: hint,
-					Name: t.Name, Message: fmt.Sprintf("there is no vrrp_script %q, so this entry will never trigger a "+
+					Name: t.Name, Keepalived: diag.Skips,
+					Message: fmt.Sprintf("there is no vrrp_script %q, so this entry will never trigger a "+
 						"failover of %s (keepalived also ignores the entry)", lex.Shorten(t.Name), owner)})
 				continue
 			}
 			if mine[t.Name] {
-				d.Warnf(t.Pos, "duplicate-name", "track_script", "delete this line",
+				d.WarnSkipf(t.Pos, "duplicate-name", "track_script", "delete this line",
 					"%s tracks %q twice; this line is ignored", owner, t.Name)
 				continue
 			}
 			mine[t.Name], used[t.Name] = true, true
 			if s.Pos.File == t.Pos.File && s.Pos.Line > t.Pos.Line {
-				d.Warnf(t.Pos, "defined-later", "track_script", "move the vrrp_script above its first use",
+				d.WarnSkipf(t.Pos, "defined-later", "track_script", "move the vrrp_script above its first use",
 					"vrrp_script %q is defined below, at %s; quorate accepts this order, but keepalived would "+
 						"not find the script", t.Name, s.Pos)
 			}
@@ -374,12 +376,12 @@ func (d *decoder) checkTrackers() {
 				if owner == "" {
 					d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no %s %q", block, lex.Shorten(t.Name))
 				} else {
-					d.Warnf(t.Pos, "unknown-tracker", kw, hint,
+					d.WarnSkipf(t.Pos, "unknown-tracker", kw, hint,
 						"there is no %s %q, so this entry will never trigger a failover of %s (keepalived "+
 							"also ignores the entry)", block, lex.Shorten(t.Name), owner)
 				}
 			case at.File == t.Pos.File && at.Line > t.Pos.Line:
-				d.Warnf(t.Pos, "defined-later", kw, "move the "+block+" above this line",
+				d.WarnSkipf(t.Pos, "defined-later", kw, "move the "+block+" above this line",
 					"%s %s is defined below, at %s; keepalived would not find it", block, t.Name, at)
 			}
 			return !ok

@@ -36,6 +36,11 @@ type Diagnostic struct {
 	Unlisted int `json:"unlisted,omitempty"`
 	// Name is what an "unknown-script" finding is about.
 	Name string `json:"-"`
+	// Keepalived is what keepalived does with the line. Instead may have the line that it uses in its place.
+	Keepalived Reaction `json:"-"`
+	Instead    string   `json:"-"`
+	// Vital is set if Merge has left out a line that is about an election, authentication or a script.
+	Vital bool `json:"-"`
 }
 
 // String returns the word that operators see: "error", "warning" or "info".
@@ -151,6 +156,9 @@ func (ds Diagnostics) Sort() {
 const CodeEncoding = "file-encoding"
 
 const CodeLineNumbers = "line-numbers"
+
+// CodeUnmatchedQuote is the code of a quote that is not closed on its line.
+const CodeUnmatchedQuote = "unmatched-quote"
 
 // CodeNoRole is the code of "primary" with a check that cannot tell a primary from a replica.
 const CodeNoRole = "no-role-check"

@@ -26,6 +26,8 @@ type Sink struct {
 	// The input that is being processed. Its secrets are removed from new diagnostics.
 	Line      string
 	Statement Statement
+	// NewerKeyword is set within a statement or block that keepalived 2.2.7 lacks. No Reaction is known there.
+	NewerKeyword bool
 
 	errors    int
 	byCode    map[string]*codeCount
@@ -99,6 +101,9 @@ func (s *Sink) Add(d Diagnostic) {
 	}
 	if c := s.comment; c.mark != "" && d.Severity == Error && d.Pos == c.at {
 		d.Message, d.Hint = c.mark+" does not start a comment: it is read as a value", c.hint
+	}
+	if s.NewerKeyword {
+		d.Keepalived = Untested
 	}
 	d.Message, d.Hint = printable(d.Message), printable(d.Hint)
 	if s.recording {
@@ -189,11 +194,7 @@ func (s *Sink) Close() Diagnostics {
 }
 
 func (s *Sink) Errorf(p Pos, code, keyword, hint, format string, args ...any) {
-	if s.Full() {
-		return
-	}
-	s.Add(Diagnostic{Severity: Error, Code: code, Pos: p, Keyword: keyword, Hint: hint,
-		Message: fmt.Sprintf(format, args...)})
+	s.Reactf(Untested, p, code, keyword, hint, format, args...)
 }
 
 func (s *Sink) Warnf(p Pos, code, keyword, hint, format string, args ...any) {

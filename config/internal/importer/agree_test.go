@@ -43,6 +43,11 @@ func TestImportAgreesWithKeepalived(t *testing.T) {
 		paths = append(paths, writeSweeps(t)...)
 	}
 	jail := newJail(t)
+	for _, text := range fatalFiles {
+		if _, runs := jail.dump(t, text, text); runs {
+			t.Errorf("keepalived starts with:\n%s", text)
+		}
+	}
 	counts := map[string]int{}
 	for _, path := range paths {
 		data, err := os.ReadFile(path)

@@ -26,7 +26,7 @@ func (im Importer) newFolding(found diag.Diagnostics) *folding {
 	}
 	f := &folding{scratch: newScanner(im.Schema)}
 	for _, d := range found {
-		if keepalivedIgnores(d) {
+		if isFault(d) {
 			f.faulty = append(f.faulty, d.Pos)
 		}
 	}
@@ -48,6 +48,7 @@ func (s *scanner) fold(block string, at diag.Pos) bool {
 	s.original.addLine(syntax.Line{Pos: at})
 	s.advance(at)
 	for _, p := range s.processes {
+		p.passOver(service.kw)
 		if p.skip = 0; p.reads(service.kw) {
 			t := s.nodes.next()
 			*t = node{folded: block, key: strings.Clone(service.key), kw: service.kw, block: true, pos: at,

@@ -8,13 +8,13 @@ import (
 	"sync"
 
 	"quorate/config/internal/diag"
-	"quorate/config/internal/lex"
 	"quorate/config/internal/rope"
+	"quorate/config/internal/schema"
 	"quorate/config/internal/source"
 )
 
-// The lines that keepalived ignores are found by validating the file, removing the rejected lines, and
-// repeating until nothing is rejected.
+// The lines that keepalived ignores are found by validating the file, removing the lines whose diag.Reaction
+// says so, and repeating until none is left.
 
 // writeNodes writes the nodes that are not ignored, and appends the node of each line to lines.
 func writeNodes(b *rope.Builder, list []*node, lines []*node) []*node {
@@ -47,123 +47,144 @@ var positionInMessage = sync.OnceValue(func() *regexp.Regexp { return regexp.Mus
 // maxRounds limits the rounds of markIgnored. Each round removes all the lines that it finds.
 const maxRounds = 20
 
-// markIgnored marks the statements that keepalived cannot use. It also returns the errors that prevent
+// isFault reports whether quorate or keepalived cannot use the line of a diagnostic as it is written.
+func isFault(d diag.Diagnostic) bool {
+	return d.Severity == diag.Error || d.Keepalived != diag.Untested
+}
+
+// isSkipped reports whether keepalived is known not to use the line of a diagnostic as it is written.
+func isSkipped(d diag.Diagnostic) bool {
+	return d.Keepalived == diag.Skips || d.Keepalived == diag.Exits
+}
+
+// finding is a diagnostic about a node, with the position in the original file.
+type finding struct {
+	diag.Diagnostic
+	node   *node
+	column int // in node.text
+}
+
+// findings validates the nodes that are not ignored, and returns the diagnostics that are wanted, causes first.
+// ok is false if one concerns a line of a folded service.
+func (im Importer) findings(all []*node, id string, wanted func(diag.Diagnostic) bool) (list []finding, ok bool) {
+	var b rope.Builder
+	lines := writeNodes(&b, all, nil)
+	ds := im.Lint("", source.Files{"": b.String()}, id)
+	slices.SortStableFunc(ds, func(a, b diag.Diagnostic) int { return rank(a) - rank(b) })
+	for _, d := range ds {
+		if d.Line < 1 || int(d.Line) > len(lines) || !wanted(d) || d.Code == diag.CodeTooManyErrors {
+			continue
+		}
+		t, column := lines[d.Line-1], int(d.Column)
+		inFolded := t.folded != ""
+		d.Message = positionInMessage().ReplaceAllStringFunc(d.Message, func(at string) string {
+			if n, err := strconv.Atoi(strings.Split(at, ":")[1]); err == nil && n >= 1 && n <= len(lines) {
+				inFolded = inFolded || n > 1 && lines[n-1].folded != "" && lines[n-2] == lines[n-1]
+				return " at " + lines[n-1].pos.String()
+			}
+			return at
+		})
+		if inFolded {
+			return nil, false
+		}
+		d.Pos = t.pos
+		list = append(list, finding{d, t, column})
+	}
+	return list, true
+}
+
+const codeMissingKeyword = "missing-keyword"
+
+// rank orders diagnostics. An unclosed quote causes other findings on its line, and an invalid line causes a
+// missing keyword.
+func rank(d diag.Diagnostic) int {
+	switch d.Code {
+	case diag.CodeUnmatchedQuote:
+		return 0
+	case codeMissingKeyword:
+		return 2
+	}
+	return 1
+}
+
+// markIgnored marks the statements that keepalived is known to skip. It also returns the errors that prevent
 // keepalived from starting. ok is false if a finding concerns a line of a folded service.
-func (im Importer) markIgnored(all []*node, id string) (_ []*node, _ diag.Diagnostics, ok bool) {
+func (im Importer) markIgnored(all []*node, id string) (_ []*node, fatal diag.Diagnostics, ok bool) {
 	for range maxRounds {
-		var b rope.Builder
-		lines := writeNodes(&b, all, nil)
-		ds := im.Lint("", source.Files{"": b.String()}, id)
-		lacks := func(d diag.Diagnostic) bool { return d.Code == "missing-keyword" }
-		ds = append(slices.DeleteFunc(slices.Clone(ds), lacks), // missing keywords go last, after their causes
-			slices.DeleteFunc(ds, func(d diag.Diagnostic) bool { return !lacks(d) })...)
-		var fatal diag.Diagnostics
+		found, ok := im.findings(all, id, isSkipped)
+		if !ok {
+			return nil, nil, false
+		}
+		fatal = nil
 		instead, more := map[*node]*node{}, false
-		for _, d := range ds {
-			if d.Line < 1 || int(d.Line) > len(lines) || !keepalivedIgnores(d) {
-				continue
-			}
-			t, column := lines[d.Line-1], int(d.Column)
-			inFolded := t.folded != ""
-			d.Message = positionInMessage().ReplaceAllStringFunc(d.Message, func(at string) string { // map to the original file
-				if n, err := strconv.Atoi(strings.Split(at, ":")[1]); err == nil && n >= 1 &&
-					n <= len(lines) {
-					inFolded = inFolded || n > 1 && lines[n-1].folded != "" && lines[n-2] == lines[n-1]
-					return " at " + lines[n-1].pos.String()
+		for _, f := range found {
+			f.blameLine()
+			switch {
+			case f.Keepalived == diag.Exits:
+				if !strings.Contains(f.Message, "does not start") {
+					f.Message += "; keepalived does not start with this file"
 				}
-				return at
-			})
-			if inFolded {
-				return nil, nil, false
-			}
-			d.Pos = t.pos
-			for _, line := range t.children { // the keyword is missing because its line is invalid
-				if line.ignored != "" && lacks(d) && strings.HasSuffix(line.kw, d.Keyword) {
-					d.Pos, d.Message, d.Hint = line.pos, line.ignored, "fix this line"
-				}
-			}
-			if keepalivedExits(d, t.path) {
-				if !strings.Contains(d.Message, "does not start") {
-					d.Message += "; keepalived does not start with this file"
-				}
-				fatal = append(fatal, d)
-				continue
-			}
-			if t.ignored == "" {
-				t.ignored, t.key, more = d.Message, "# "+t.text, true
-				t.hint = d.Hint
-				k := im.Schema.Lookup(t.path, t.kw)
-				with, why := correctTime(t, k, usedPart(t, k, d, column))
-				if why != "" {
-					t.ignored, t.corrected = why, true
-				} else if with != "" {
-					t.ignored, t.replaced = t.ignored+usesNote+with, true
-				}
-				if with != "" {
-					instead[t] = t.replace(with)
-				}
+				fatal = append(fatal, f.Diagnostic)
+			case f.node.ignored == "":
+				im.ignore(f, instead)
+				more = true
 			}
 		}
 		if !more {
-			return joinReplacements(all), fatal, true
+			break
 		}
-		all = insertReplacements(all, instead)
+		all, fatal = insertReplacements(all, instead), nil
 	}
-	return joinReplacements(all), nil, true
+	return joinReplacements(all), fatal, true
 }
 
-// keepalivedIgnores reports whether keepalived ignores the line of a diagnostic. Some of these are
-// only warnings in quorate, which either ignores the line too or supports it.
-func keepalivedIgnores(d diag.Diagnostic) bool {
-	switch d.Code {
-	case "defined-later", "unknown-script", "unknown-tracker", "duplicate-name":
-		// The kernel merges two services with the same address, so the user must decide what is meant.
-		return d.Severity >= diag.Warning && d.Keyword != "virtual_server"
-	case "out-of-range":
-		return d.Severity == diag.Error || d.Keyword == "persistence_timeout"
+// blameLine makes a finding about a missing keyword refer to the invalid line that has it.
+func (f *finding) blameLine() {
+	for _, line := range f.node.children {
+		if line.ignored != "" && f.Code == codeMissingKeyword && strings.HasSuffix(line.kw, f.Keyword) {
+			f.Pos, f.Message, f.Hint = line.pos, line.ignored, "fix this line"
+		}
 	}
-	return d.Severity == diag.Error
 }
 
-// keepalivedExits reports whether keepalived exits because of a diagnostic in a block (2.2.7,
-// measured).
-func keepalivedExits(d diag.Diagnostic, block string) bool {
-	switch d.Code {
-	case "duplicate-vrid", "no-address":
-		return true
-	case "missing-keyword":
-		return d.Keyword == "virtual_router_id" || d.Keyword == "interface"
-	case "strict":
-		return d.Keyword == "unicast_peer" || d.Keyword == "virtual_ipaddress"
-	case "missing-value":
-		return !strings.Contains(block, "ipaddress") && !lex.HasField(optionalValues[block], d.Keyword)
+// ignore marks the node of a finding. If keepalived uses a part of it, that part is added to instead.
+func (im Importer) ignore(f finding, instead map[*node]*node) {
+	t := f.node
+	t.ignored, t.key, t.hint = f.Message, "# "+t.text, f.Hint
+	k := im.Schema.Lookup(t.path, t.kw)
+	with, why := correctTime(t, k, usedPart(t, k, f.Diagnostic, f.column))
+	if why != "" {
+		t.ignored, t.corrected = why, true
+	} else if with != "" {
+		t.ignored, t.replaced = t.ignored+usesNote+with, true
 	}
-	return false
+	if with != "" {
+		instead[t] = t.replace(with)
+	}
 }
 
-// optionalValues lists the keywords of each block that keepalived skips if their value is missing. For
-// all others it exits.
-var optionalValues = map[string]string{
-	"": "net_namespace instance track_group vrrp_sync_group vrrp_instance",
-	"global_defs": "router_id notification_email_from smtp_helo_name startup_script startup_script_timeout shutdown_script shutdown_script_timeout " +
-		"min_auto_priority_delay default_interface lvs_timeouts lvs_sync_daemon vrrp_garp_extra_if vrrp_vmac_garp_intvl " +
-		"vrrp_priority vrrp_rt_priority vrrp_cpu_affinity checker_priority checker_rt_priority checker_cpu_affinity bfd_priority bfd_rt_priority bfd_cpu_affinity " +
-		"notify_fifo notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script lvs_notify_fifo lvs_notify_fifo_script snmp_socket dbus_service_name script_user " +
-		"vrrp_netlink_cmd_rcv_bufs vrrp_netlink_monitor_rcv_bufs lvs_netlink_cmd_rcv_bufs lvs_netlink_monitor_rcv_bufs process_monitor_rcv_bufs " +
-		"vrrp_rx_bufs_policy vrrp_rx_bufs_multiplier reload_time_file tmp_config_directory",
-	"track_file":                              "file weight init_file",
-	"vrrp_track_file":                         "file weight init_file",
-	"vrrp_script":                             "script",
-	"vrrp_track_process":                      "weight",
-	"vrrp_instance":                           "garp_extra_if vmac_garp_intvl kernel_rx_buf_size",
-	"vrrp_instance.track_script":              "track_script",
-	"vrrp_instance.track_interface":           "track_interface",
-	"SSL":                                     "password ca certificate key",
-	"virtual_server":                          "virtualhost snmp_name sorry_server_lvs_method",
-	"virtual_server.real_server":              "virtualhost snmp_name",
-	"virtual_server.real_server.SMTP_CHECK":   "helo_name",
-	"virtual_server.real_server.MISC_CHECK":   "misc_path user",
-	"virtual_server.real_server.HTTP_GET.url": "regex",
-	"virtual_server.real_server.SSL_GET.url":  "regex",
-	"virtual_server.real_server.UDP_CHECK":    "payload",
+// markDropped marks the statements that quorate cannot use although keepalived may obey them, and those that
+// depend on them. It returns their errors. usable is false if the rest must not run either.
+func (im Importer) markDropped(all []*node, id string) (dropped diag.Diagnostics, usable bool) {
+	usable = true
+	for range maxRounds {
+		found, _ := im.findings(all, id, isFault) // nothing is folded
+		if len(found) == 0 {
+			break
+		}
+		for _, f := range found {
+			if t := f.node; t.ignored == "" {
+				t.ignored, t.hint, t.dropped = f.Message, f.Hint, true
+				f.Severity = diag.Error
+				dropped = append(dropped, f.Diagnostic)
+				usable = usable && f.Keepalived != diag.Exits && !t.authenticates()
+			}
+		}
+	}
+	return dropped, usable
+}
+
+// authenticates reports whether the other routers would reject the adverts of an instance without t.
+func (t *node) authenticates() bool {
+	return strings.HasPrefix(schema.ChildPath(t.path, t.kw), "vrrp_instance.auth")
 }

@@ -16,8 +16,8 @@ import (
 	"quorate/config/internal/syntax"
 )
 
-// Importer converts keepalived configurations. It learns what keepalived rejects from quorate's own
-// validation, which the caller supplies.
+// Importer converts keepalived configurations. It learns what keepalived rejects from the diag.Reaction of
+// each finding of quorate's own validation, which the caller supplies.
 type Importer struct {
 	Schema *schema.Schema
 	// Lint validates a configuration for one director.
@@ -37,7 +37,7 @@ const TimeCorrected = "time-corrected"
 // Merge combines the directors' configurations into one file called name. mains has each director's
 // main file. Common lines appear once, and the others get @NAME prefixes. Comments and layout are
 // kept; variables and includes are expanded. Lines that keepalived ignores are commented out with the
-// reason, so the result means what ran before.
+// reason, so the result means what ran before. Any other line that quorate cannot use stays, and is an error.
 //
 // The diagnostics refer to the result. They are those of Render, plus one for each difference that
 // looks like a mistake.
@@ -124,11 +124,11 @@ func (im Importer) read(main string, src source.Source, director string) (in imp
 	if id = configID(director, main, in.ids); refused == nil && id != director {
 		refused = as(id)
 	}
-	plain := in.plain && len(in.errors) == 0 && !slices.ContainsFunc(found, keepalivedIgnores)
+	plain := in.plain && len(in.errors) == 0 && !slices.ContainsFunc(found, isFault)
 	if refused == nil {
 		refused = paste.Damage(found)
 	}
-	for _, d := range in.unread { // keepalived runs as root, and has probably read the file
+	for _, d := range in.unread { // keepalived has other rights and another environment
 		d.Severity = diag.Error
 		refused = append(refused, d)
 	}
@@ -386,8 +386,9 @@ func (m *merger) leftOut(have []version, depth int) {
 	if len(have) < len(m.nodes) {
 		who = strings.Join(m.names(have), ", ") + ": "
 	}
-	continues := len(m.tokens) > 0 && m.tokens[len(m.tokens)-1] == m.ignored && t.note == "" &&
-		(who+t.ignored == m.why || t.brace())
+	continues := len(m.tokens) > 0 && m.tokens[len(m.tokens)-1] == m.ignored && t.note == ""
+	vital := m.vital(t)
+	continues = continues && !vital && (who+t.ignored == m.why || t.brace())
 	first := len(m.tokens)
 	m.commentOut(have, depth, "# ")
 	if k := m.tokens[first]; t.corrected {
@@ -411,7 +412,7 @@ func (m *merger) leftOut(have []version, depth int) {
 		k.text += "    (" + who + note + t.ignored + t.note + ")"
 		k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: LeftOut, Keyword: t.kw,
 			Pos:     diag.Pos{Column: int32(len("# "))},
-			Message: who + message + t.ignored + t.note, Hint: hint})
+			Message: who + message + t.ignored + t.note, Hint: hint, Vital: vital})
 		m.why = who + t.ignored
 	}
 	m.ignored = m.tokens[len(m.tokens)-1]

@@ -23,6 +23,15 @@ func usedPart(t *node, k *schema.Keyword, d diag.Diagnostic, column int) string 
 	words := syntax.Line{Text: t.text, Pos: diag.Pos{Column: 1}}.Words(nil)
 	at := slices.IndexFunc(words, func(w syntax.Word) bool { return int(w.Pos.Column) == column })
 	switch {
+	case d.Instead != "":
+		return d.Instead
+	case d.Code == diag.CodeUnmatchedQuote && k.HasOwnQuoting():
+		if before, found := lex.CutLastQuote(t.text); found {
+			return before
+		}
+		return ""
+	case d.Code == diag.CodeUnmatchedQuote:
+		words = words[:len(words)-1]
 	case t.path == "vrrp_instance" && t.kw == "priority":
 		return "priority 100"
 	case t.path == "vrrp_instance" && t.kw == "state":
@@ -36,7 +45,7 @@ func usedPart(t *node, k *schema.Keyword, d diag.Diagnostic, column int) string 
 		words = usedOfVMAC(words)
 	case t.kw == "lvs_timeouts":
 		words = usedOfTimeouts(words)
-	case d.Code == "bad-value" && lex.HasField("vrrp_skip_check_adv_addr require_reply", t.kw):
+	case d.Code == "bad-value" && lex.HasField("vrrp_skip_check_adv_addr vrrp_strict require_reply", t.kw):
 		return t.kw
 	case lex.HasField("lb_kind lvs_method weight", t.kw) && at > 1:
 		words = words[:2]
@@ -45,6 +54,8 @@ func usedPart(t *node, k *schema.Keyword, d diag.Diagnostic, column int) string 
 	case at > 0 && lex.HasField(schema.UncheckedNames, t.kw) && !words[at].Quoted && lex.IsInterfaceName(words[at].Text):
 		words[at].Quoted = true // the semicolon is part of the name
 	case at > 0 && lex.HasField("use_vmac use_ipvlan", t.kw):
+		words = slices.Delete(words, at, at+1)
+	case t.list && lex.HasField("vrrp_sync_group.group garp_group.interfaces", t.path): // each word is an entry
 		words = slices.Delete(words, at, at+1)
 	case t.kw == "status_code": // keepalived keeps the other codes
 		if words = slices.Delete(words, at, at+1); len(words) < 2 {

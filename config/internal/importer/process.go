@@ -1,12 +1,15 @@
 package importer
 
 import (
+	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
 	"quorate/config/internal/schema"
+	"quorate/config/internal/source"
 	"quorate/config/internal/syntax"
 )
 
@@ -28,6 +31,7 @@ type node struct {
 	rewritten bool   // it replaces a statement that keepalived reads differently than it is written
 	corrected bool   // it is a time that keepalived misreads, see correctTime
 	replaced  bool   // keepalived uses a part of the line, which follows the comment
+	dropped   bool   // it is ignored because quorate cannot use it; keepalived may obey it
 	hint      string // how to fix the line, if it is ignored
 
 	leads bool // an edit has reordered this block, and the other directors follow
@@ -47,6 +51,9 @@ type process struct {
 	stack []processLevel // the first is the file
 	skip  int            // open braces of a skipped block; -1 before its {
 	top   []*node
+
+	starts    []string // of the parent: the processes for which it has seen a block
+	endsLevel bool     // the } of the skipped block also closes the block around it
 
 	tree *node           // of scanner.last, if this process has one
 	def  *schema.Keyword // of tree
@@ -79,12 +86,39 @@ func (p *process) reads(kw string) bool {
 	return p.name == "vrrp"
 }
 
+// startedBy lists the top-level keywords for which keepalived's parent starts a process.
+var startedBy = map[string]string{"vrrp_instance": "vrrp", "static_ipaddress": "vrrp", "static_routes": "vrrp",
+	"static_rules": "vrrp", "virtual_server": "checker"}
+
+// passOver notes a top-level block of another process.
+func (p *process) passOver(kw string) {
+	if name := startedBy[kw]; name != "" && !slices.Contains(p.starts, name) {
+		p.starts = append(p.starts, name)
+	}
+}
+
+// ignoreUnstarted marks the blocks of a process that the parent does not start. That happens if an unclosed block
+// hides them from the parent alone.
+func (p *process) ignoreUnstarted(parent *process) {
+	for _, t := range p.top {
+		if startedBy[t.kw] == p.name && t.ignored == "" && !slices.Contains(parent.starts, p.name) {
+			t.ignored, t.key, t.hint = "a block above is not closed", "# "+t.text, "add the missing }"
+		}
+	}
+}
+
 func (p *process) level() *processLevel { return &p.stack[len(p.stack)-1] }
 
 // settle completes the node of the last statement.
 func (p *process) settle() {
 	s, t := &p.last, p.tree
 	p.tree, s.Def = nil, p.def
+	if last := len(s.Words) - 1; t.block && s.Words[last].Unclosed { // the quote would hide the block's {
+		s.Words, t.rewritten = s.Words[:last], true
+	}
+	if t.kw == "key" && t.path == hmacBlock && len(s.Words) > 2 {
+		t.rewritten = p.rewriteKey(&s.Words[2])
+	}
 	t.text = p.textOfLast()
 	t.canonical, t.key = t.text, t.kw
 	switch {
@@ -99,6 +133,24 @@ func (p *process) settle() {
 	case t.kw == "auth_pass" && len(s.Words) > 1 && len(s.Words[1].Text) > 8:
 		t.canonical = t.kw + " " + s.Words[1].Text[:8] // only 8 bytes are sent (RFC 2338 5.3.10)
 	}
+}
+
+const hmacBlock = "vrrp_instance.auth_hmac"
+
+// rewriteKey gives an auth_hmac key the form that means the same in a pushed file, and to every release. It
+// reports whether that is another one.
+func (s *scanner) rewriteKey(w *syntax.Word) bool {
+	was := w.Text
+	if file, is := strings.CutPrefix(was, "file:"); is {
+		if file, ok := source.Beside(s.src, w.Pos.File.String(), file); ok {
+			w.Text = "file:" + file
+		}
+	} else if digits, is := strings.CutPrefix(was, "hex:"); is {
+		if octets, ok := lex.ParseHex(digits); ok && len(digits) != 2*len(octets) {
+			w.Text = "hex:" + hex.EncodeToString(octets)
+		}
+	}
+	return w.Text != was
 }
 
 func (p *process) siblings() []*node {
@@ -123,7 +175,11 @@ func (p *process) statement() {
 		return
 	}
 	s := &p.last
-	p.skip = 0 // the skipped keyword had no block
+	if s.Words[0].Unclosed { // keepalived sees an empty line
+		p.stray(s.Text(), "the quote that starts here is never closed", s.Pos)
+		return
+	}
+	p.skip, p.endsLevel = 0, false // the skipped keyword had no block
 	l := p.level()
 	l.bare = false
 	s.Scope = l.in
@@ -131,7 +187,13 @@ func (p *process) statement() {
 		p.def = l.in.Lookup(s.Keyword())
 	}
 	if p.def != nil && len(p.stack) == 1 && !p.reads(s.Keyword()) {
+		p.passOver(s.Keyword())
 		p.skip = -1
+		return
+	}
+	if p.repeatsGroup() {
+		p.stray(s.Text(), "a vrrp_sync_group has only one group block, and ends with a second one", s.Pos)
+		p.skip, p.endsLevel = -1, true
 		return
 	}
 	t := p.nodes.next()
@@ -151,6 +213,10 @@ func (p *process) statement() {
 			p.early = processLevel{}
 		}
 	}
+	if k := p.schema.Root.Lookup(t.kw); l.list && k != nil && k.IsMainBlock() { // the parser would end the list here
+		p.countIgnored(t.pos)
+		t.ignored, t.hint = "the "+l.t.kw+" block above is not closed", "add the missing }"
+	}
 	p.tree = t
 	p.add(t)
 	if p.def != nil && p.def.IsBlock() {
@@ -159,13 +225,19 @@ func (p *process) statement() {
 	}
 }
 
+// repeatsGroup reports whether the last statement is a group block of a sync group that has members already.
+func (p *process) repeatsGroup() bool {
+	hasMembers := func(t *node) bool { return t.kw == "group" && len(t.children) > 0 }
+	return p.last.Path() == "vrrp_sync_group" && p.last.Keyword() == "group" && slices.ContainsFunc(p.siblings(), hasMembers)
+}
+
 // brace reports whether t is a stray brace.
 func (t *node) brace() bool { return t.text == "{" || t.text == "}" }
 
-// brace adds a stray brace.
-func (p *process) brace(text, why string, at diag.Pos) {
+// stray adds a brace or a line that keepalived passes over.
+func (p *process) stray(text, why string, at diag.Pos) {
 	p.countIgnored(at)
-	p.add(&node{text: text, canonical: text, key: "# " + text, kw: text, ignored: why, pos: at})
+	p.add(&node{text: text, canonical: text, key: "# " + text, kw: lex.FirstWord(text), ignored: why, pos: at})
 }
 
 func (p *process) open(at diag.Pos) {
@@ -192,23 +264,23 @@ func (p *process) open(at diag.Pos) {
 			}
 			return
 		}
-		p.brace("{", "unexpected {", at)
+		p.stray("{", "unexpected {", at)
 	}
 }
 
 func (p *process) close(at diag.Pos) {
 	switch {
-	case p.skip > 0:
+	case p.skip > 1, p.skip == 1 && !p.endsLevel:
 		p.skip--
 	case len(p.stack) > 1:
-		p.skip, p.level().t.end = 0, p.seq
+		p.skip, p.endsLevel, p.level().t.end = 0, false, p.seq
 		if p.level().unknown {
 			p.early, p.earlyAt = *p.level(), at
 		}
 		p.stack = p.stack[:len(p.stack)-1]
 	default:
 		p.skip = 0
-		p.brace("}", "unexpected }", at)
+		p.stray("}", "unexpected }", at)
 	}
 }
 

@@ -19,6 +19,7 @@ const maxIgnored = 100_000
 type scanner struct {
 	schema    *schema.Schema
 	sink      *diag.Sink
+	src       source.Source
 	processes []*process
 	original  original
 	folding   *folding // nil if no service is folded
@@ -157,7 +158,7 @@ type imported struct {
 	original *original
 	errors   diag.Diagnostics // syntax errors, including undefined variables, whose braces open and close blocks
 	notes    diag.Diagnostics // about the encoding of files
-	unread   diag.Diagnostics // about the included files that could not be read
+	unread   diag.Diagnostics // about the included files and environment variables that could not be read
 	ids      []syntax.Word    // config IDs in conditions
 	// plain is set if keepalived and quorate are known to nest and accept the same statements.
 	plain bool
@@ -165,6 +166,7 @@ type imported struct {
 
 // read reads a configuration as each of keepalived's processes does, and combines the results.
 func (s *scanner) read(main string, src source.Source, id string) (in imported) {
+	s.src = src
 	var offer syntax.Offer
 	if s.folding != nil {
 		offer = s.fold
@@ -177,7 +179,7 @@ func (s *scanner) read(main string, src source.Source, id string) (in imported) 
 			in.errors = append(in.errors, d)
 		} else if d.Code == diag.CodeEncoding {
 			in.notes = append(in.notes, d)
-		} else if d.Code == diag.CodeIncludeUnreadable {
+		} else if d.Code == diag.CodeIncludeUnreadable || syntax.IsUnsetEnvironment(d) {
 			in.unread = append(in.unread, d)
 		}
 	}
@@ -185,6 +187,7 @@ func (s *scanner) read(main string, src source.Source, id string) (in imported) 
 		return in
 	}
 	for _, p := range s.processes {
+		p.ignoreUnstarted(s.processes[0])
 		in.trees = append(in.trees, p.top...)
 	}
 	slices.SortStableFunc(in.trees, func(a, b *node) int { return cmp.Compare(a.seq, b.seq) })

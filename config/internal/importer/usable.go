@@ -16,40 +16,52 @@ import (
 // Skipped is the diagnostic code for a line that Usable left out or replaced.
 const Skipped = "skipped"
 
-// Skips reports whether keepalived would skip any line of a configuration that has these diagnostics.
-func Skips(found diag.Diagnostics) bool { return slices.ContainsFunc(found, keepalivedIgnores) }
+// HasFaults reports whether quorate or keepalived cannot use a line of a configuration that has these diagnostics.
+func HasFaults(found diag.Diagnostics) bool { return slices.ContainsFunc(found, isFault) }
 
-// Usable returns the lines that keepalived uses of a configuration, expanded and with their original
-// positions, and a warning for each line that it skips. found are the configuration's diagnostics.
+// Use is what can run of a configuration.
+type Use struct {
+	// Lines are expanded, and have their original positions. There are none if the configuration must not run.
+	Lines []syntax.Line
+	// Errors are to blame if there are no Lines. They may be unknown.
+	Errors diag.Diagnostics
+	// Skipped has a warning for each line that is left out or replaced.
+	Skipped diag.Diagnostics
+	// Dropped has an error for each line that quorate cannot use, although keepalived may obey it.
+	Dropped diag.Diagnostics
+}
+
+// Usable returns the lines of a configuration that both keepalived and quorate use. found are its diagnostics.
 //
-// If keepalived does not start with the file, or nothing is left of it, there are no lines. ds then has the
-// errors that are to blame, if they are known.
-func (im Importer) Usable(main string, src source.Source, id string, found diag.Diagnostics) (lines []syntax.Line,
-	ds diag.Diagnostics) {
+// There are no lines if keepalived does not start with the file, if nothing is left of it, or if its
+// authentication would be lost.
+func (im Importer) Usable(main string, src source.Source, id string, found diag.Diagnostics) (u Use) {
 	badInclude := func(d diag.Diagnostic) bool { return d.Severity == diag.Error && syntax.IsInclude(d.Keyword) }
 	if diag.Refused(found) != nil || slices.ContainsFunc(found, badInclude) { // only Lint knows include_check
-		return nil, nil
+		return Use{}
 	}
 	in := newScanner(im.Schema).read(main, src, id)
 	if slices.ContainsFunc(in.errors, func(d diag.Diagnostic) bool { return d.Code != "undefined-variable" }) {
-		return nil, in.errors
+		return Use{Errors: in.errors}
 	}
 	all, fatal, _ := im.markIgnored(in.trees, id)
 	if len(fatal) > 0 {
 		if len(in.errors) > 0 { // the undefined variables are the cause
-			return nil, in.errors
+			return Use{Errors: in.errors}
 		}
-		return nil, fatal
+		return Use{Errors: fatal}
+	}
+	dropped, usable := im.markDropped(all, id)
+	if !usable {
+		return Use{Errors: dropped, Dropped: dropped}
 	}
 	var b rope.Builder
 	nodes := writeNodes(&b, all, nil)
 	for text := range strings.Lines(b.String()) {
-		lines = append(lines, syntax.Line{Text: strings.TrimSuffix(text, "\n"), Pos: nodes[len(lines)].pos})
+		u.Lines = append(u.Lines, syntax.Line{Text: strings.TrimSuffix(text, "\n"), Pos: nodes[len(u.Lines)].pos})
 	}
-	if lines == nil {
-		return nil, nil
-	}
-	return lines, appendSkipped(nil, all)
+	u.Skipped, u.Dropped = appendSkipped(nil, all), dropped
+	return u
 }
 
 // appendSkipped appends a warning for each ignored node. That of a block covers its contents.
@@ -60,6 +72,8 @@ func appendSkipped(ds diag.Diagnostics, list []*node) diag.Diagnostics {
 		case t.ignored == "":
 			ds = appendSkipped(ds, t.children)
 			continue
+		case t.dropped:
+			what = "line skipped, although keepalived may obey it: " + t.ignored
 		case t.corrected:
 			what = "malformed time: keepalived reads it as microseconds, but quorate uses the seconds that " +
 				"were meant, or the default if that is unclear"

@@ -167,3 +167,14 @@ func MayExpand(code string) bool {
 
 // ServiceKeyword opens a service. Large files consist almost entirely of such blocks.
 const ServiceKeyword = "virtual_server"
+
+// CutLastQuote returns a command line without its last character, if that opens a quote. keepalived ignores it.
+func CutLastQuote(s string) (before string, found bool) {
+	if !strings.HasSuffix(s, `"`) && !strings.HasSuffix(s, "'") {
+		return s, false
+	}
+	if _, open := SplitQuoted(s[:len(s)-1], true); open {
+		return s, false
+	}
+	return strings.TrimRight(s[:len(s)-1], Blanks), true
+}

@@ -35,6 +35,9 @@ const NoRule = -1
 // its own, as for commands and regular expressions. k may be nil.
 func (k *Keyword) HasOwnQuoting() bool { return k != nil && k.Kind == "kwq" }
 
+// KnownTo227 reports whether keepalived 2.2.7 has the keyword.
+func (k *Keyword) KnownTo227() bool { return k.In227 == "yes" || k.In227 == "deprecated" }
+
 // IsStatement reports whether k can start a statement. Other keywords are options within a line.
 func (k *Keyword) IsStatement() bool {
 	switch k.Kind {

@@ -41,6 +41,16 @@ type Environment interface {
 	Env(name string) (value string, ok bool)
 }
 
+// Beside returns the path that keepalived opens for name, which is written in the configuration file in. ok is
+// false if name is relative and the files are not this host's own, so that their directory means nothing.
+func Beside(src Source, in, name string) (p string, ok bool) {
+	if path.IsAbs(name) {
+		return name, true
+	}
+	_, own := src.(Environment)
+	return Join(path.Dir(in), name), own && path.IsAbs(in) && name != ""
+}
+
 // NotHere is the error of Glob for a pattern that refers to another host, if no copy is available.
 type NotHere struct{ Why, Hint string }
 

@@ -79,6 +79,8 @@ type Word struct {
 	Text   string
 	Pos    diag.Pos
 	Quoted bool
+	// Unclosed is set if the closing quote is missing. keepalived does not see such a word.
+	Unclosed bool
 }
 
 // Words appends the words of l to out. As in keepalived's plain tokenizer, "a b" is one word, and a
@@ -95,7 +97,7 @@ func (l Line) Words(out []Word) []Word {
 			if j >= 0 {
 				end, next = i+1+j, i+2+j
 			}
-			out = append(out, Word{Text: Literal(t[i+1 : end]), Pos: l.PosAt(i), Quoted: true})
+			out = append(out, Word{Text: Literal(t[i+1 : end]), Pos: l.PosAt(i), Quoted: true, Unclosed: j < 0})
 			i = next
 		default:
 			j := i

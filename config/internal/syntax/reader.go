@@ -291,13 +291,14 @@ func (r *reader) split(l Line, f *frame) {
 			start = i + 1
 		}
 	}
-	if quoted {
-		// The statement is still used, so that the rest can be validated.
-		r.sink.Errorf(l.PosAt(quoteAt), "unmatched-quote", "", `close the quote on the same line`,
-			`the quote that starts here is never closed`)
+	s := r.statement(l.slice(start, len(l.Text)))
+	if s == nil {
+		return
 	}
-	if s := r.statement(l.slice(start, len(l.Text))); s != nil {
-		s.Cut = r.cut
+	if s.Cut = r.cut; quoted && r.tree != nil { // Scan leaves it to the handler; see Word.Unclosed
+		// The statement is still used, so that the rest can be validated.
+		r.sink.Reactf(s.ReactionToQuote(), l.PosAt(quoteAt), diag.CodeUnmatchedQuote, "",
+			"close the quote on the same line", "the quote that starts here is never closed")
 	}
 }
 

@@ -84,6 +84,9 @@ func hasSpecial(text string) bool {
 
 // Quote returns a word, in quotes if it would not otherwise be read back as one word.
 func Quote(w Word) string {
+	if w.Unclosed {
+		return `"` + w.Text
+	}
 	if w.Text == "" || hasSpecial(w.Text) || w.Text[0] == '@' || w.Text[0] == '~' {
 		if strings.ContainsAny(w.Text, `"`) {
 			return w.Text
@@ -123,6 +126,25 @@ func (s *Stmt) CaretPos(i int) diag.Pos {
 		return s.Pos
 	}
 	return s.Words[i].Pos
+}
+
+// ReactionToQuote returns what keepalived does with a statement that has an unclosed quote. It uses the words
+// before the quote. It skips a command, unless the quote is the last character.
+func (s *Stmt) ReactionToQuote() diag.Reaction {
+	if !s.Def.HasOwnQuoting() {
+		return diag.Skips
+	}
+	_, open := lex.SplitQuoted(s.Rest.Text, true)
+	_, atEnd := lex.CutLastQuote(s.Rest.Text)
+	switch {
+	case !open || strings.Contains(s.Rest.Text, `\`): // the quote may be escaped, or within single quotes
+		return diag.Untested
+	case !atEnd && s.Keyword() == "script": // keepalived crashes
+		return diag.Exits
+	case !atEnd && lex.HasField("misc_path regex", s.Keyword()):
+		return diag.Untested
+	}
+	return diag.Skips
 }
 
 // OpensComment reports whether word i starts a /* comment that does not end in the same statement.

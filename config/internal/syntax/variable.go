@@ -333,6 +333,11 @@ func (r *reader) lookup(name string, at diag.Pos, f *frame) (value string, body 
 	return "", nil, false
 }
 
+// IsUnsetEnvironment reports whether d is about a ${_ENV NAME} that has no value.
+func IsUnsetEnvironment(d diag.Diagnostic) bool {
+	return d.Code == "undefined-variable" && strings.HasPrefix(d.Keyword, "${_ENV")
+}
+
 // environment expands ${_ENV NAME}.
 func (r *reader) environment(name string, at diag.Pos) string {
 	arg := strings.Trim(strings.TrimPrefix(name, "_ENV"), lex.Blanks)
@@ -349,7 +354,8 @@ func (r *reader) environment(name string, at diag.Pos) string {
 	default:
 		v, set := env.Env(arg)
 		if !set {
-			r.sink.Warnf(at, "undefined-variable", "${"+name+"}", "set the variable in clusterd's systemd unit",
+			r.sink.Warnf(at, "undefined-variable", "${"+name+"}",
+				"set the variable in the daemon's systemd unit and for this command, or write the value into the file",
 				"the environment variable %s is not set and expands to nothing", lex.Shorten(arg))
 		}
 		r.sink.Infof(at, "newer-keyword", "${"+name+"}", "",
