@@ -173,6 +173,10 @@ func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
 	defer h.client.Close()
 	h.insisted = pid != 0
 	theirs := beside.Config(k, config.Options{ShareChecks: true})
+	if err := refuseDropped(k, theirs); err != nil {
+		h.withdraw()
+		return result{}, err
+	}
 	limit := agreementLimit(c.Timeout, theirs)
 	own, err := h.awaitAgreement(ctx, theirs, limit)
 	if err != nil {
