@@ -29,13 +29,34 @@ type File struct {
 	Stamp Stamp
 
 	root    string
-	ignored []string // the lines of Text that keepalived ignores
+	ignored []ignoredLine
+}
+
+// ignoredLine is a line of File.Text that keepalived ignores.
+type ignoredLine struct {
+	text    string
+	finding config.Diagnostic
 }
 
 // IgnoresMoreThan reports whether the file has a line that keepalived ignores, and that an earlier Text lacks.
 func (f File) IgnoresMoreThan(earlier string) bool {
-	return slices.ContainsFunc(f.ignored, func(line string) bool { return !strings.Contains(earlier, line) })
+	return slices.ContainsFunc(f.ignored, func(l ignoredLine) bool { return !l.isIn(earlier) })
 }
+
+// Loses returns an error for each ignored line about an election, authentication or a script, unless an earlier
+// Text ignores it too. A lost brace or quote is the usual cause.
+func (f File) Loses(earlier ...string) (lost config.Diagnostics) {
+	for _, l := range f.ignored {
+		if d := l.finding; d.Vital && !slices.ContainsFunc(earlier, l.isIn) {
+			d.Severity = config.Error
+			lost = append(lost, d)
+		}
+	}
+	return lost
+}
+
+// isIn reports whether another Text ignores the line too.
+func (l ignoredLine) isIn(text string) bool { return strings.Contains(text, l.text) }
 
 // Load reads a configuration. root is the directory under which its paths are found, or "". The diagnostics refer
 // to Text, unless that is empty.
@@ -47,7 +68,7 @@ func Load(root, path, configID string) (File, config.Diagnostics) {
 	lines := strings.Split(text, "\n")
 	for _, d := range found {
 		if d.Code == config.LeftOut && d.Line > 0 && int(d.Line) <= len(lines) {
-			f.ignored = append(f.ignored, leftOutLine(lines[d.Line-1]))
+			f.ignored = append(f.ignored, ignoredLine{leftOutLine(lines[d.Line-1]), d})
 		}
 	}
 	return f, found

@@ -96,6 +96,9 @@ func (m *member) apply(ctx context.Context, path string) (res result, err error)
 			return res, err
 		}
 	}
+	if err := m.refuseLost(); err != nil {
+		return res, err
+	}
 	st, err := m.status(ctx)
 	if err != nil {
 		return res, err

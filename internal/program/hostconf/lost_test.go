@@ -1,0 +1,82 @@
+package hostconf
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const withScripts = `vrrp_script web {
+    script /bin/true
+}
+vrrp_instance VI {
+    interface eth0
+    virtual_router_id 7
+    priority 100
+    authentication {
+        auth_type PASS
+        auth_pass secret
+    }
+    track_script {
+        web
+    }
+    virtual_ipaddress {
+        192.0.2.10/24
+    }
+    notify_master "/bin/echo master"
+    notify_backup "/bin/echo backup"
+}
+`
+
+func loadText(t *testing.T, text string) (f File, valid bool) {
+	path := filepath.Join(t.TempDir(), "k.conf")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f, found := Load("", path, "d1")
+	return f, !found.HasErrors()
+}
+
+// inForce counts the lines of a Text that are neither comments nor braces.
+func inForce(text string) (n int) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && line != "}" && line[0] != '#' {
+			n++
+		}
+	}
+	return n
+}
+
+// No lost or extra brace or quote takes a line out of force unnoticed.
+func TestLostLinesAreNamed(t *testing.T) {
+	before, _ := loadText(t, withScripts)
+	var edits []string
+	for at, c := range withScripts {
+		if strings.ContainsRune(`{}"`, c) {
+			edits = append(edits, withScripts[:at]+withScripts[at+1:])
+		} else if c == '\n' {
+			edits = append(edits, withScripts[:at]+"\n}"+withScripts[at:])
+		}
+	}
+	named := 0
+	for _, text := range edits {
+		f, valid := loadText(t, text)
+		if !valid {
+			continue
+		}
+		loses := len(f.Loses(before.Text)) > 0
+		if loses != (inForce(f.Text) < inForce(before.Text)) || len(f.Loses(f.Text)) > 0 {
+			t.Errorf("Loses is %v for:\n%s", f.Loses(before.Text), f.Text)
+		}
+		if loses {
+			named++
+		}
+	}
+	if named < 10 {
+		t.Errorf("only %d edits lose a line", named)
+	}
+	if f, _ := loadText(t, strings.Replace(withScripts, "priority 100", "priority 100\ngarp_interval 1", 1)); f.Loses() != nil {
+		t.Errorf("a harmless line counts: %v", f.Loses())
+	}
+}
