@@ -3,6 +3,8 @@ package config_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -191,4 +193,20 @@ func FuzzMergeEdits(f *testing.F) {
 		config.MergeEdits("k", pair, "k", config.Files{"k": merged}, config.FileEdit{Director: "d1", From: from, To: to},
 			config.FileEdit{Director: "d2", To: from, Replace: true})
 	})
+}
+
+// An edit leaves the rest of each example as it is, including the lists that only quorate has.
+func TestMergeEditsKeepsTheExamples(t *testing.T) {
+	paths, _ := filepath.Glob("../examples/*.conf")
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		merged, found := config.MergeEdits("k", []string{"d1"}, "k", config.Files{"k": string(text)},
+			config.FileEdit{Director: "d1", To: "static_routes {\n    192.0.2.0/24 dev eth0\n}\n"})
+		if found.HasErrors() || strings.Contains(merged, "ignored by keepalived") {
+			t.Errorf("%s: %v\n%s", path, found, merged)
+		}
+	}
 }

@@ -182,6 +182,9 @@ func (p *patch) conflict(mine, now *node, within []string) {
 		return text
 	}
 	d.Message = fmt.Sprintf("the file has %s, but the cluster has %s", show(mine), show(now))
+	if show(mine) == show(now) { // the values are hidden
+		d.Message = "the file and the cluster have different values for " + d.Keyword
+	}
 	if len(within) > 0 {
 		d.Message = "in " + strings.Join(within, ", ") + ", " + d.Message
 	}

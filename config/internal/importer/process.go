@@ -221,7 +221,7 @@ func (p *process) statement() {
 	p.add(t)
 	if p.def != nil && p.def.IsBlock() {
 		t.block = true
-		p.stack = append(p.stack, processLevel{t: t, in: p.def.Body, list: p.def.Kind == "listblock", bare: true})
+		p.stack = append(p.stack, processLevel{t: t, in: p.def.Body, list: hasEntries(p.def), bare: true})
 	}
 }
 
@@ -229,6 +229,12 @@ func (p *process) statement() {
 func (p *process) repeatsGroup() bool {
 	hasMembers := func(t *node) bool { return t.kw == "group" && len(t.children) > 0 }
 	return p.last.Path() == "vrrp_sync_group" && p.last.Keyword() == "group" && slices.ContainsFunc(p.siblings(), hasMembers)
+}
+
+// hasEntries reports whether a block lists names or addresses. The schema gives quorate's own lists, such as
+// track_service, no kind of their own, but they have no keywords.
+func hasEntries(k *schema.Keyword) bool {
+	return k.Kind == "listblock" || k.Body == nil || len(k.Body.Keywords) == 0
 }
 
 // brace reports whether t is a stray brace.
