@@ -2,11 +2,8 @@ package spawn
 
 import (
 	"errors"
-	"io"
 	"os"
 	"os/exec"
-	"os/signal"
-	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -15,6 +12,8 @@ import (
 // drainName is the name of the drain process. It does not contain "clusterd", so commands that kill
 // clusterd by name leave the process alone.
 const drainName = "quorate-drain"
+
+const ownProgram = "/proc/self/exe"
 
 // Every program that links this package can start scripts, so every such program must be able to
 // act as the drain process.
@@ -45,7 +44,7 @@ func (d *drain) hold(pipe int) (release *os.File, err error) {
 	}
 	defer func() { _ = unix.Close(gate[0]) }()
 	if err = d.send(pipe, gate[0]); err != nil { // not started yet, killed or stopped
-		if err = d.restart(); err == nil {
+		if err = d.restart(ownProgram); err == nil {
 			err = d.send(pipe, gate[0])
 		}
 	}
@@ -63,7 +62,7 @@ func (d *drain) send(fds ...int) error {
 		unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 }
 
-func (d *drain) restart() error {
+func (d *drain) restart(program string) error {
 	d.close()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -71,7 +70,7 @@ func (d *drain) restart() error {
 	}
 	ours, theirs := os.NewFile(uintptr(pair[0]), "drain"), os.NewFile(uintptr(pair[1]), "drain")
 	defer theirs.Close()
-	cmd := &exec.Cmd{Path: "/proc/self/exe", Args: []string{drainName}, Env: []string{"GOMAXPROCS=1"},
+	cmd := &exec.Cmd{Path: program, Args: []string{drainName}, Env: []string{"GOMAXPROCS=1"},
 		Dir: "/", Stdin: theirs, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	if err := cmd.Start(); err != nil {
 		return errors.Join(err, ours.Close())
@@ -86,35 +85,5 @@ func (d *drain) close() {
 	if d.socket != nil {
 		_ = d.socket.Close()
 		d.socket = nil
-	}
-}
-
-// runDrain is the drain process. It receives pipes on its standard input.
-func runDrain() {
-	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
-	_ = os.WriteFile("/proc/self/comm", []byte(drainName), 0)
-	var pipes sync.WaitGroup
-	defer pipes.Wait()
-	data, control := make([]byte, 1), make([]byte, unix.CmsgSpace(2*4))
-	for {
-		n, size, _, _, err := unix.Recvmsg(0, data, control, 0)
-		if errors.Is(err, unix.EINTR) {
-			continue
-		}
-		if err != nil || n == 0 {
-			return
-		}
-		messages, err := unix.ParseSocketControlMessage(control[:size])
-		if err != nil || len(messages) != 1 {
-			continue
-		}
-		fds, _ := unix.ParseUnixRights(&messages[0])
-		pipes.Go(func() {
-			for k := len(fds) - 1; k >= 0; k-- { // first the gate, then the output
-				f := os.NewFile(uintptr(fds[k]), "pipe")
-				_, _ = io.Copy(io.Discard, f)
-				_ = f.Close()
-			}
-		})
 	}
 }

@@ -2,12 +2,15 @@ package spawn_test
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"quorate/node"
 	"quorate/node/host/hosttest"
@@ -105,4 +108,70 @@ func TestDrainProcess(t *testing.T) {
 	second := run()
 	s.Close()
 	exits(second)
+}
+
+// A drain process that outlives its Spawner runs no deleted program after an upgrade, which needrestart would answer
+// with a restart of the service. It keeps the pipes if the new program is broken.
+func TestDrainFollowsUpgrades(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "clusterd")
+	install := func(command string) {
+		t.Helper()
+		own, err := os.Executable()
+		hosttest.Must(t, err)
+		hosttest.Must(t, exec.Command("sh", "-c", command+` >"$2.new" && chmod +x "$2.new" && mv "$2.new" "$2"`,
+			"sh", own, path).Run())
+	}
+	const release = `cat "$1"`
+	install(release)
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	hosttest.Must(t, err)
+	socket := os.NewFile(uintptr(pair[1]), "socket")
+	drain := &exec.Cmd{Path: path, Args: []string{"quorate-drain"}, Stdin: socket}
+	hosttest.Must(t, drain.Start())
+	hosttest.Must(t, socket.Close())
+	go func() { _ = drain.Wait() }()
+	var outputs []*os.File
+	for range 3 {
+		r, w, err := os.Pipe()
+		hosttest.Must(t, err)
+		defer w.Close()
+		hosttest.Must(t, unix.Sendmsg(pair[0], []byte{0}, unix.UnixRights(int(r.Fd())), nil, 0))
+		hosttest.Must(t, r.Close())
+		outputs = append(outputs, w)
+	}
+	programs := func() (list string) {
+		links, _ := filepath.Glob("/proc/[0-9]*/exe")
+		for _, link := range links {
+			if program, _ := os.Readlink(link); strings.HasPrefix(program, path) {
+				list += program
+			}
+		}
+		return list
+	}
+	runs := func(want string) {
+		t.Helper()
+		hosttest.Eventually(t, 20*time.Second, func() bool { return programs() == want }, programs)
+		for _, w := range outputs {
+			_, err := w.Write(make([]byte, 1<<20))
+			hosttest.Must(t, err)
+		}
+	}
+	runs(path)
+	install(release)
+	hosttest.Must(t, unix.Close(pair[0]))
+	runs(path)
+
+	tried := path + "-tried"
+	install(`printf '#!/bin/sh\n: >` + tried + `\n'`)
+	hosttest.Eventually(t, 20*time.Second, func() bool { _, err := os.Stat(tried); return err == nil },
+		func() string { return "the broken program was not started" })
+	runs(path + " (deleted)")
+	install(release)
+	runs(path)
+	for _, w := range outputs {
+		hosttest.Must(t, w.Close())
+	}
+	outputs = nil
+	runs("")
 }
