@@ -50,6 +50,10 @@ func TestRedisPrimary(t *testing.T) {
 	}
 	serves("d1")
 
+	// The master stalls for less time than Sentinel waits.
+	s.sh("d1", "redis-cli client pause 3000")
+	s.steady(3*time.Second, "d1", vip, "d1", "d2")
+
 	// A replica without its master still answers PING.
 	s.sh("d1", "redis-cli shutdown nosave")
 	s.prints("d2", "redis-cli info replication", "master_link_status:down")
