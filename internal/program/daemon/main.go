@@ -296,15 +296,7 @@ func (s *settings) logger() (*slog.Logger, error) {
 		if err != nil {
 			return nil, err
 		}
-		ident := "Keepalived" // what filters of log lines look for
-		switch s.worker {
-		case "":
-		case "checker":
-			ident += "_healthcheckers"
-		default:
-			ident += "_" + s.worker
-		}
-		h, err := openSyslog(facility, ident, level)
+		h, err := openSyslog(facility, keepalivedTag(s.worker), level)
 		switch asKeepalived := dropin.Current().AsKeepalived(); {
 		case err == nil && asKeepalived && s.console:
 			return slog.New(slog.NewMultiHandler(h, newTextLog(os.Stderr, opt))), nil
@@ -316,9 +308,11 @@ func (s *settings) logger() (*slog.Logger, error) {
 	}
 	switch s.logFormat {
 	case "text":
-		return slog.New(toStderr(func(w io.Writer) slog.Handler { return newTextLog(w, opt) })), nil
+		asText := func(w io.Writer) slog.Handler { return newTextLog(w, opt) }
+		return slog.New(toStderr(s.memberTag, asText)), nil
 	case "json":
-		return slog.New(toStderr(func(w io.Writer) slog.Handler { return slog.NewJSONHandler(w, opt) })), nil
+		asJSON := func(w io.Writer) slog.Handler { return slog.NewJSONHandler(w, opt) }
+		return slog.New(toStderr(s.memberTag, asJSON)), nil
 	}
 	return nil, &exitError{exitFatal, fmt.Errorf("--log-format %q: must be text or json", s.logFormat)}
 }

@@ -43,13 +43,16 @@ func openSyslog(facility syslog.Priority, ident string, level slog.Level) (slog.
 }
 
 // toStderr writes records to standard error. If that is systemd's journal, each begins with its
-// severity, for journalctl -p (sd-daemon(3)).
-func toStderr(format func(io.Writer) slog.Handler) slog.Handler {
+// severity, for journalctl -p (sd-daemon(3)). While tag returns one, the records get that tag.
+func toStderr(tag func() string, format func(io.Writer) slog.Handler) slog.Handler {
 	if is, _ := journal.StderrIsJournalStream(); !is {
 		return format(os.Stderr)
 	}
 	at := func(p syslog.Priority) slog.Handler {
 		return format(writer(func(line string) error {
+			if sendTagged(tag(), line, journal.Priority(p)) {
+				return nil
+			}
 			_, err := fmt.Fprintf(os.Stderr, "<%d>%s", p, line)
 			return err
 		}))
