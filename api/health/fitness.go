@@ -39,6 +39,8 @@ func unfitCode(a fitness.Answer) Code {
 		return Code(node.EventPathProbe)
 	case a.Reason == fitness.LacksServer:
 		return problem.ServersDown
+	case a.Reason == fitness.NoScript:
+		return Code(node.EventScriptDisabled)
 	case a.Reason == fitness.CheckFails:
 		return problem.Lowered
 	case a.AboutConnections():

@@ -20,6 +20,8 @@ type Facts struct {
 	Services Names `json:"services,omitzero"`
 	// Ports are those of vip_probe lines on which no program listens here.
 	Ports Names `json:"ports,omitzero"`
+	// Scripts are the programs of the configuration that are missing here, or that the script policy forbids.
+	Scripts Names `json:"scripts,omitzero"`
 	// Servers are the real servers that fail their checks here.
 	Servers Names `json:"servers,omitzero"`
 	Sync    Sync  `json:"sync,omitempty"`
@@ -47,6 +49,7 @@ func (f *Facts) Add(o Facts) {
 	f.Suspect = cmp.Or(f.Suspect, o.Suspect)
 	f.Services.Merge(o.Services)
 	f.Ports.Merge(o.Ports)
+	f.Scripts.Merge(o.Scripts)
 	f.Servers.Merge(o.Servers)
 }
 

@@ -24,6 +24,7 @@ const (
 	NoService        Reason = "service"
 	NoListener       Reason = "listener"
 	LacksConnections Reason = "connections"
+	NoScript         Reason = "script"
 	CheckFails       Reason = "check"
 	LacksOthers      Reason = "other-connections"
 	LacksServer      Reason = "server"
@@ -35,7 +36,7 @@ const (
 type Answer struct {
 	Verdict Verdict `json:"verdict"`
 	Reason  Reason  `json:"reason,omitempty"`
-	Subject string  `json:"subject,omitempty"` // the check, virtual server or real server, if it is known
+	Subject string  `json:"subject,omitempty"` // the check, script, virtual server or real server, if it is known
 }
 
 // Judge compares a candidate with the owner. Either is nil if its facts are not known.
@@ -56,10 +57,13 @@ func Judge(candidate, owner *Facts) Answer {
 	if name, found := candidate.Ports.beyond(theirs.Ports); found {
 		return Answer{contrast, NoListener, name}
 	}
+	script, lacksScript := candidate.Scripts.beyond(theirs.Scripts)
 	server, lacksServer := candidate.Servers.beyond(theirs.Servers)
 	switch {
 	case candidate.Sync == Missing:
 		return Answer{Unfit, LacksConnections, ""}
+	case lacksScript:
+		return Answer{contrast, NoScript, script}
 	case candidate.Check != "" && theirs.Check == "":
 		return Answer{contrast, CheckFails, candidate.Check}
 	case candidate.Sync == Incomplete:
@@ -79,11 +83,14 @@ func OwnerFails(owner, candidate *Facts) bool {
 	_, host := owner.Host.beyond(candidate.Host)
 	_, service := owner.Services.beyond(candidate.Services)
 	_, port := owner.Ports.beyond(candidate.Ports)
-	return tracker || host || service || port
+	_, script := owner.Scripts.beyond(candidate.Scripts) // it may be the check that would have moved the VIP
+	costsClients := host || service || port
+	return tracker || script || costsClients
 }
 
 // FailsClients reports whether the director is known to fail clients that the owner serves. A failed check is not
 // enough, because it may be a preference, and neither is one real server, which the owner may not have checked yet.
+// A script that cannot run may only write a log.
 func (a Answer) FailsClients() bool {
 	return a.Verdict == Unfit && slices.Contains([]Reason{HostFault, NoService, NoListener, LacksConnections}, a.Reason)
 }
@@ -123,6 +130,8 @@ func (a Answer) String() string {
 		return "has no program that listens on " + cmp.Or(a.Subject, "a probed port")
 	case LacksConnections:
 		return "lacks some of the owner's connections"
+	case NoScript:
+		return "cannot run " + cmp.Or(a.Subject, "some scripts")
 	case CheckFails:
 		return "fails its check " + a.Subject
 	case LacksOthers:

@@ -72,6 +72,11 @@ func Lacking(e Errands, p *scriptpolicy.Policy, node string) config.Diagnostics 
 	return found
 }
 
+// Scripts is the part of Lacking that concerns the programs. It is cheap enough to be repeated, and lists every refusal.
+func Scripts(e Errands, p *scriptpolicy.Policy) config.Diagnostics {
+	return append(Forbidden(e, p, AnyDirector), programs(e, AnyDirector)...)
+}
+
 // maxRefusals limits the listed refusals, because every real server may have a command of its own.
 const maxRefusals = 50
 

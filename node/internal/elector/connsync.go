@@ -105,7 +105,7 @@ func (i *instance) waits(e *Elector) (c event.Condition, is bool) {
 	c = event.Condition{Kind: event.EventVRRPWaits, Subject: i.cfg.Name, Remark: true, Reported: true,
 		SinceAt: i.own.waitsSince, Peer: i.m.Master().String(),
 		Text: fmt.Sprintf("%v stays owner for now: %s", i.m.Master(), why)}
-	if i.fitness(e).Host.Len() > 0 {
+	if f := i.fitness(e); f.Host.Len()+f.Scripts.Len() > 0 {
 		c.Todo = "clusterctl doctor on that director shows the fix"
 	}
 	return c, true

@@ -51,7 +51,8 @@ type Elector struct {
 	crashLoop      crashLoop
 	sync           initialSync
 	fitness        fitness.Report
-	fitnessChanges uint64 // see OwnerChanges
+	unrunnable     fitness.Report // see event.Unrunnable
+	fitnessChanges uint64         // see OwnerChanges
 
 	// Host state:
 	host        hostState
@@ -133,6 +134,8 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.syncDone(ev)
 	case event.Fitness:
 		e.setFitness(ev)
+	case event.Unrunnable:
+		e.setUnrunnable(ev)
 	case event.Shared:
 		e.setOtherDaemon(ev.With)
 	case event.KeepalivedRuns:

@@ -16,9 +16,11 @@ import (
 // fitness returns this director's facts for an instance and its sync group.
 func (i *instance) fitness(e *Elector) fitness.Facts {
 	f := e.fitness.Instances[fitness.Every]
+	f.Add(e.unrunnable.Instances[fitness.Every])
 	lacks := slices.Contains(e.fitness.Lacking, netip.Addr{})
 	for _, m := range i.movesWith() {
 		f.Add(e.fitness.Instances[m.cfg.Name])
+		f.Add(e.unrunnable.Instances[m.cfg.Name])
 		f.Trackers.Add(m.own.failing...)
 		if at := slices.IndexFunc(m.own.tracks, vrrp.Tracked.CheckFails); at >= 0 && f.Check == "" {
 			f.Check = m.own.tracks[at].Config().Name
@@ -48,6 +50,12 @@ func (e *Elector) setFitness(ev event.Fitness) {
 	if slices.ContainsFunc(e.instances, (*instance).mayPreemptSoon) {
 		e.beginSync()
 	}
+	e.constrainAll()
+}
+
+func (e *Elector) setUnrunnable(ev event.Unrunnable) {
+	e.unrunnable = ev.Report
+	e.fitnessChanges++
 	e.constrainAll()
 }
 
@@ -159,6 +167,7 @@ func (i *instance) contest(e *Elector) policy.Contest {
 	c := policy.Contest{Own: i.fitness(e), Weakened: r.weakened, Bounded: wait.Set,
 		WaitOver: e.sync.until != 0 && e.now >= e.sync.until || wait.Set && wait.V == 0}
 	c.Steady = r.outranked && i.ownerIsSteady(e)
+	c.Foreign = r.src.IsValid() && e.peers.Members.Name(r.src) == ""
 	if r.answer != nil && !r.weakened {
 		c.Owner, c.Stale = r.answer.Facts, e.now-r.heardAt >= max(answerLife, i.m.MasterDownInterval())
 		c.Weakened = r.answer.Resigns && !c.Stale

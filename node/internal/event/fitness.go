@@ -9,3 +9,9 @@ type Fitness struct{ fitness.Report }
 
 func (Fitness) event()  {}
 func (Fitness) action() {}
+
+// Unrunnable tells the elector which scripts of the configuration this host cannot run. Only the Scripts of its facts
+// are set. It replaces the previous one.
+type Unrunnable struct{ fitness.Report }
+
+func (Unrunnable) event() {}

@@ -79,6 +79,7 @@ type Contest struct {
 	// Steady says that the owner is a member whose priority no tracker can lower. It would stop its adverts if it failed,
 	// so they vouch for it even if it does not answer.
 	Steady   bool
+	Foreign  bool // the owner is no member, so it cannot be asked
 	WaitOver bool // flows_wait has passed since a preemption was first prevented
 	Bounded  bool // the file sets flows_wait
 }

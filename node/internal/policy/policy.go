@@ -129,7 +129,8 @@ func (c *Contest) protectsOwner(a fitness.Answer) bool {
 	case c.owner() == nil && c.Steady && c.unsynced() && !c.Bounded: // as behind a blocked cluster port
 		return true
 	case c.owner() == nil: // it may be failing, which is worse than a minor fault here
-		minor := a.Reason == fitness.CheckFails || a.Reason == fitness.LacksServer
+		minor := a.Reason == fitness.CheckFails || a.Reason == fitness.LacksServer ||
+			a.Reason == fitness.NoScript && c.Foreign // keepalived may lack the script too, and would never say so
 		return !c.WaitOver && (!minor || c.unsynced())
 	case fitness.OwnerFails(c.Owner, &c.Own) && !c.Shared: // otherwise the owner may have recovered as well
 		return false

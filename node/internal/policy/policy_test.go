@@ -61,6 +61,8 @@ var someName = fitness.Names{List: []string{"x"}}
 
 func noService(in *Input)    { in.Contest.Own.Services = someName }
 func noServer(in *Input)     { in.Contest.Own.Servers = someName }
+func noScript(in *Input)     { in.Contest.Own.Scripts = someName }
+func foreignOwner(in *Input) { in.Contest.Foreign = true }
 func waitOver(in *Input)     { in.Contest.WaitOver = true }
 func explicitWait(in *Input) { in.Contest.Bounded = true }
 func weakened(in *Input)     { in.Contest.Weakened = true }
@@ -183,6 +185,10 @@ func TestPrecedence(t *testing.T) {
 		{"flows_wait over a healthy owner", []fact{syncPending, waitOver, healthyOwner, explicitWait}, ""},
 		{"flows_wait is only about connections", []fact{noService, waitOver, healthyOwner, explicitWait},
 			"no preempt: this director has too few real servers for x"},
+		{"a missing script", []fact{noScript, healthyOwner, waitOver}, "no preempt: this director cannot run x"},
+		{"a missing script, before the owner's answer", []fact{noScript}, "no preempt: this director cannot run x"},
+		{"a missing script beside keepalived", []fact{noScript, foreignOwner}, ""},
+		{"a failing owner over a missing script", []fact{noScript, ownerHas(fitness.Facts{Trackers: someName})}, ""},
 		{"a fault of both", []fact{noService, ownerHas(fitness.Facts{Services: someName})}, ""},
 		{"a failing owner over fitness", []fact{noService, ownerHas(fitness.Facts{Trackers: someName})}, ""},
 		{"a falling priority over fitness", []fact{noService, weakened}, ""},

@@ -84,14 +84,15 @@ type worker struct {
 	related       bool            // one of them has, or had, a VIP or virtual router of this daemon
 	lookForOthers chan struct{}
 
-	bfd       *bfd.Sessions
-	verdicts  numbers.Board
-	trackers  loop.Task
-	stoppers  stoppers
-	files     loop.TrackFiles
-	notifiers *loop.Notifiers
-	snmp      loop.SNMP
-	cleared   keepalived.Cleared
+	bfd        *bfd.Sessions
+	verdicts   numbers.Board
+	trackers   loop.Task
+	stoppers   stoppers
+	unrunnable unrunnable
+	files      loop.TrackFiles
+	notifiers  *loop.Notifiers
+	snmp       loop.SNMP
+	cleared    keepalived.Cleared
 }
 
 func newWorker(cfg Config) *worker {
@@ -288,6 +289,7 @@ func (w *worker) Configure(c *config.Config) {
 	w.bfd.ConfigureBGP(c.Cluster.BGP)
 	w.poller.Configure(c)
 	w.watchStoppers(c)
+	w.watchUnrunnable(c)
 	w.loop.AdaptTimers(c)
 	w.install.Pace(neigh.PacesOf(c))
 	for _, v := range sysctlsOf(c) {
