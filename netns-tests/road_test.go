@@ -191,7 +191,7 @@ func TestReloadOnMembers(t *testing.T) {
 		if text := r.ctl("d1", "get"); strings.Contains(text, "peer") {
 			t.Errorf("a member is still a peer:\n%s", text)
 		}
-		r.expect(r.tryCtl("d1", "push", r.file("d1")), 7, "@d1 and @d2", "clusterctl reload")
+		r.expect(r.tryCtl("d1", "push", r.file("d1")), 7, "@d1 and @d2", "runs the file already")
 		r.expect(r.tryCtl("d1", "reload"), 2, r.file("d1"))
 
 		both("garp_master_delay 5", "garp_master_delay 6")
@@ -235,21 +235,18 @@ func TestReloadOnMembers(t *testing.T) {
 		r.expect(r.reloadFile("d2"), 4, r.file("d2")+":5:", "and reload again")
 		r.edit("d2", "interface eht0", "interface eth0")
 		r.expect(r.tryCtl("d2", "reload", "/dev/zero"), 4, "limit of 64 MiB")
-		r.expect(r.reloadFile("d2"), 0, "has no new edit")
+		r.expect(r.reloadFile("d2"), 7, "has no new edit", "auth_pass")
 		r.healthy("d1")
 
 		// A member of an earlier release has no record of its file.
 		record := filepath.Join(r.stateDir("d1"), "keepalived-file.json")
 		r.check(os.Remove(record))
-		r.expect(r.reloadFile("d1"), 0, "has no new edit")
+		r.expect(r.reloadFile("d1"), 7, "has no new edit")
 		r.check(os.Remove(record))
 		r.edit("d1", "priority 150", "priority 160")
 		refused := r.reloadFile("d1")
 		r.expect(refused, 7, "cannot tell what was edited")
-		_, remedy, _ := strings.Cut(strings.Join(strings.Fields(refused.err), " "), "instead, run: ")
-		remedy, _, _ = strings.Cut(remedy, ";")
-		r.shellOn("d1", "export QUORATE_SOCKET="+r.socket("d1")+" PATH="+filepath.Dir(program(r.world, "clusterctl"))+
-			":$PATH; "+remedy)
+		r.expect(r.follow("d1", refused, "to update the file: "), 0, "written")
 		r.edit("d1", "priority 150", "priority 160")
 		r.expect(r.reloadFile("d1"), 0, "active")
 		r.shared("@d1 priority 160", "auth_pass pushed")

@@ -90,6 +90,7 @@ const (
 	EventClusterLocal          = event.EventClusterLocal
 	EventClusterUpgrading      = event.EventClusterUpgrading
 	EventConfigApplied         = event.EventConfigApplied
+	EventConfigDiffers         = event.EventConfigDiffers
 	EventConfigEdited          = event.EventConfigEdited
 	EventConfigFailed          = event.EventConfigFailed
 	EventConfigSkipped         = event.EventConfigSkipped

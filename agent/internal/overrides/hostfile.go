@@ -1,18 +1,17 @@
 package overrides
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"al.essio.dev/pkg/shellescape"
-
 	"quorate/api"
 	"quorate/config"
-	"quorate/internal/program/dropin"
 	"quorate/internal/program/hostconf"
 	"quorate/node"
 	"quorate/node/host/statedir"
@@ -27,20 +26,14 @@ type hostFile struct {
 	local    bool
 
 	staged          *node.Condition // for a staged edit that is not in force
+	differs         *node.Condition // for a file that pushes have left behind
 	reloadedLocally bool            // a reload has made the local configuration
-}
-
-func reloadCommand(r *hostconf.Record) string {
-	if r.Path == dropin.ConfigFile {
-		return "clusterctl reload"
-	}
-	return "clusterctl reload " + shellescape.Quote(r.Path)
 }
 
 // The cases of node.EventConfigEdited in which a reload alone does not help.
 const caseFailed, caseWaiting = "failed", "waiting"
 
-// watchHostFile updates the condition that this director's keepalived.conf has an edit which is not in force.
+// watchHostFile updates the condition that this director's keepalived.conf is not what runs.
 // With ifReloaded, it does so only if a reload has ended since the last time.
 func (s *Service) watchHostFile(ifReloaded bool) {
 	s.watchingFile.Lock()
@@ -67,16 +60,22 @@ func (s *Service) watchHostFile(ifReloaded bool) {
 			local, _ := s.Self.Gens.LocalConfig()
 			next.reloadedLocally = local != nil && local.Path == hostconf.SourcePath
 		}
+		if next.record != nil && next.record.Staged == "" && !next.local { // a local change has its own condition
+			next.differs = s.compareFile(next.record)
+		}
 		*f = next
 	}
 	c := f.staged
+	if f.differs != nil && !isDeleted(f.record.Path) {
+		c = f.differs
+	}
 	if f.record != nil {
 		if path := f.record.Stamp.Changed(f.record.Path); path != "" {
 			if path == f.record.Path {
 				path = "the file"
 			}
 			c = &node.Condition{Kind: node.EventConfigEdited, Subject: f.record.Path,
-				Text: path + " was modified after its last reload, so the edit is not in force", Todo: reloadCommand(f.record)}
+				Text: path + " was modified after its last reload, so the edit is not in force", Todo: hostconf.ReloadCommand(f.record.Path)}
 			if f.record.Failure != "" {
 				c.Text += ". A reload has failed: " + f.record.Failure
 				c.Case, c.Todo = caseFailed, "for the reason and its remedy, run "+c.Todo
@@ -92,6 +91,24 @@ func (s *Service) watchHostFile(ifReloaded bool) {
 	s.edited, s.converted = c, f.record != nil
 }
 
+func isDeleted(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// compareFile returns the condition that the file, as last reloaded, is not this director's part of the active
+// generation. That is a remark, because it follows from any push.
+func (s *Service) compareFile(r *hostconf.Record) *node.Condition {
+	active, _ := s.Self.Gens.Active()
+	changes := hostconf.Differences(active, s.Self.Name(), r.Applied)
+	if len(changes) == 0 {
+		return nil
+	}
+	return &node.Condition{Kind: node.EventConfigDiffers, Subject: r.Path, Remark: true,
+		Text: fmt.Sprintf("the file differs from generation %d in %s", active.Number, hostconf.Summary(changes)),
+		Todo: hostconf.Remedy(r.Path)}
+}
+
 // describeHostFile adds the file's condition to a status. While the first director from keepalived is alone, the other
 // routers of its instances count as peers: a backup sends nothing, so --convert could not name it.
 func (s *Service) describeHostFile(st *api.NodeStatus) {
@@ -105,7 +122,7 @@ func (s *Service) describeHostFile(st *api.NodeStatus) {
 	if s.converted && alone {
 		st.Instances = slices.Clone(st.Instances)
 		for k, i := range st.Instances {
-			st.Instances[k].Peer = i.State != "MASTER" && i.Master.IsValid()
+			st.Instances[k].Peer = i.State == "FAULT" || i.State != "MASTER" && i.Master.IsValid()
 		}
 	}
 }
@@ -118,7 +135,7 @@ func (s *Service) reloadRemedy() string {
 	if !s.file.reloadedLocally {
 		return ""
 	}
-	return reloadCommand(s.file.record)
+	return hostconf.ReloadCommand(s.file.record.Path)
 }
 
 // settleStaged records that the cluster has a staged edit, so that a later push of the same lines is no conflict
@@ -144,7 +161,7 @@ func (s *Service) settleStaged(r *hostconf.Record, final bool) *node.Condition {
 			directors = append(directors, m.Name)
 		}
 	}
-	c := &node.Condition{Kind: node.EventConfigEdited, Subject: r.Path, Todo: reloadCommand(r),
+	c := &node.Condition{Kind: node.EventConfigEdited, Subject: r.Path, Todo: hostconf.ReloadCommand(r.Path),
 		Text: "an edit of the file or its includes is not in force"}
 	waiting := hostconf.Waiting(active, directors)
 	lacking := strings.Join(hostconf.Lacking(directors, waiting), ", ")
@@ -155,7 +172,8 @@ func (s *Service) settleStaged(r *hostconf.Record, final bool) *node.Condition {
 		c.Case, c.Todo = caseFailed, "correct the file that is wrong, and reload on its director"
 	default:
 		c.Text += ", because it is valid only once all directors have it"
-		c.Case, c.Todo = caseWaiting, fmt.Sprintf("make the same edit on %s and reload there, or undo the edit and reload", lacking)
+		c.Case, c.Todo = caseWaiting, fmt.Sprintf("make the same edit on %s and reload there (with --force if that "+
+			"file has it already), or undo the edit and reload", lacking)
 	}
 	return c
 }

@@ -30,6 +30,7 @@ func Kinds() []EventKind {
 		"cluster.no-quorum",
 		"cluster.upgrading",
 		"config.applied",
+		"config.differs",
 		"config.edited",
 		"config.failed",
 		"config.renamed",

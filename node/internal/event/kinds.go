@@ -70,6 +70,8 @@ const (
 	EventClusterUpgrading EventKind = "cluster.upgrading"
 	// A worker applied a configuration.
 	EventConfigApplied EventKind = "config.applied"
+	// A director's own keepalived.conf has no new edit, but is not what runs, for example after a push.
+	EventConfigDiffers EventKind = "config.differs"
 	// A director's own keepalived.conf has an edit that is not in force.
 	EventConfigEdited EventKind = "config.edited"
 	// A worker rejected a configuration and keeps running the previous one.

@@ -1,15 +1,14 @@
 package pushcmd
 
 import (
+	"cmp"
 	"context"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"al.essio.dev/pkg/shellescape"
-
 	"quorate/api"
 	"quorate/api/health"
+	"quorate/cluster"
 	"quorate/config"
 	"quorate/internal/program/dropin"
 	"quorate/internal/program/hostconf"
@@ -44,12 +43,22 @@ func (p *pusher) refuseHostFile(ctx context.Context, cl *api.Client, st *health.
 		return nil
 	}
 	slices.Sort(had)
-	reload := "clusterctl reload"
-	if p.req.Path != "" && filepath.Clean(p.req.Path) != dropin.ConfigFile {
-		reload += " " + shellescape.Quote(p.req.Path)
-	}
 	return api.Errorf(api.CodeConflict, "this file has the settings of one host, but generation %d has lines for @%s, "+
 		"which the push would remove", active.Number, strings.Join(slices.Compact(had), " and @")).
-		WithHint("nothing was changed. To apply your edit to this host: %s. To edit the configuration of all "+
-			"directors: clusterctl edit. To give all of them this file: add --force", reload)
+		WithHint("nothing was changed. %s. To edit the configuration of all directors: clusterctl edit. To give all "+
+			"of them this file: add --force", adviseReload(cmp.Or(p.req.Path, dropin.ConfigFile), record,
+			active.Generation, st.From))
+}
+
+// adviseReload says how a host's file comes into force on that host alone. record may be nil.
+func adviseReload(path string, record *hostconf.Record, active cluster.Generation, director string) string {
+	if record != nil && record.Staged == "" {
+		if f, _ := hostconf.Load("", path, record.ConfigID); f.Text == record.Applied {
+			if len(hostconf.Differences(active, director, f.Text)) == 0 {
+				return "This host runs the file already"
+			}
+			return "To apply the file to this host: " + hostconf.ReloadCommand(path, "--force")
+		}
+	}
+	return "To apply your edit to this host: " + hostconf.ReloadCommand(path)
 }

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"al.essio.dev/pkg/shellescape"
-
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
@@ -20,7 +18,6 @@ import (
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
-	"quorate/config/diff"
 	"quorate/internal/base/pulse"
 	"quorate/internal/program/hostconf"
 	"quorate/node/host/generations"
@@ -32,12 +29,16 @@ type member struct {
 	c        *cli.Session
 	client   *api.Client
 	stateDir string
-	force    bool
+	options
 
 	name   string
 	gens   *generations.Dir
 	record *hostconf.Record
 	file   hostconf.File
+	// base is what a forced reload has taken for the previous file.
+	base string
+	// overrules says that --force has replaced this director's whole part.
+	overrules bool
 }
 
 const keepsRunning = "the previous configuration keeps running"
@@ -62,13 +63,20 @@ func (m *member) reload(ctx context.Context, path string) (res result, err error
 	if m.record == nil {
 		m.record = &hostconf.Record{ConfigID: lint.ShortHost()}
 	}
+	if m.fromCluster {
+		return m.rewriteFile(ctx, path)
+	}
+	before, _ := m.gens.Running()
 	if res, err = m.apply(ctx, path); err != nil && m.record.Applied == "" {
 		return res, err
 	}
 	if m.record.Failure = ""; err != nil {
-		m.record.Failure = api.OneLine(failure(err), 300)
+		m.record.Failure = failure(err)
 	}
-	return res, errors.Join(err, m.record.Write(m.stateDir))
+	if err = errors.Join(err, m.record.Write(m.stateDir)); err != nil {
+		return res, err
+	}
+	return m.reportDifferences(res, before)
 }
 
 // Lock waits for hostconf.Lock.
@@ -81,17 +89,22 @@ func Lock(ctx context.Context, stateDir string) (unlock func(), err error) {
 
 // failure is what status says of a failed reload. Every viewer sees it, so it has no text of the file.
 func failure(err error) string {
-	if e := api.AsError(err); e.Code != api.CodeInvalid {
-		return e.Message
+	switch api.AsError(err).Code {
+	case api.CodeInvalid:
+		return "the configuration is refused"
+	case api.CodeConflict:
+		return "the edit conflicts with another change"
+	case api.CodeNoQuorum:
+		return "the edit needs cluster quorum"
 	}
-	return "the configuration is refused"
+	return "the edit could not be pushed"
 }
 
 func (m *member) apply(ctx context.Context, path string) (res result, err error) {
 	if m.file, err = Load(m.c, "", path, m.record.ConfigID, keepsRunning+". Correct "+path+", and reload again"); err != nil {
 		return res, err
 	}
-	if m.record.Applied == "" {
+	if m.record.Applied == "" && !m.force {
 		if err := m.findBase(); err != nil {
 			return res, err
 		}
@@ -103,9 +116,9 @@ func (m *member) apply(ctx context.Context, path string) (res result, err error)
 	if err != nil {
 		return res, err
 	}
-	if m.file.Text == m.record.Applied && m.record.Staged == "" {
+	if m.file.Text == m.record.Applied && m.record.Staged == "" && (!m.force || len(m.differences()) == 0) {
 		m.settle(false)
-		return result{Result: "unchanged", Generation: st.Generation, text: path + " has no new edit"}, nil
+		return result{Result: "unchanged", Generation: st.Generation, text: path + " has no new edit", noEdit: true}, nil
 	}
 	if err := AllowScripts(m.c, m.file, "", m.stateDir, m.name, keepsRunning); err != nil {
 		return res, err
@@ -157,35 +170,42 @@ func (m *member) findBase() error {
 	}
 	return api.Errorf(api.CodeConflict, "cannot tell what was edited in %s: it has never been reloaded on this member, "+
 		"and matches none of the saved generations", m.file.Path).
-		WithHint("nothing was changed. To change the cluster's configuration: clusterctl edit. To start from it "+
-			"instead, run: cp -b %[1]s %[1]s.old && clusterctl render --show-secrets >%[1]s && clusterctl reload "+
-			"%[1]s; then edit the file", shellescape.Quote(m.file.Path))
+		WithHint("nothing was changed; %s", hostconf.Remedy(m.file.Path))
 }
 
 // SameMeaning reports whether a director's part of a generation is a file, apart from the cluster block.
 func SameMeaning(g cluster.Generation, director string, f hostconf.File) bool {
-	own := config.Options{ConfigID: director}
-	has, found := config.Parse(g.Main, config.Files(g.Files), own)
-	wants, _ := config.Parse(hostconf.Main, config.Files{hostconf.Main: f.Text}, own)
-	if found.HasErrors() {
-		return false
-	}
-	has.Cluster = wants.Cluster
-	return len(diff.Of(has, wants)) == 0
+	_, found := config.Parse(g.Main, config.Files(g.Files), config.Options{ConfigID: director})
+	return !found.HasErrors() && len(hostconf.Differences(g, director, f.Text)) == 0
 }
 
-// edit returns the change from the last version of the file that a configuration has.
+// edit returns the change from the last version of the file that a configuration has. Where --force overrules the
+// cluster, it is the change from this director's whole part.
 func (m *member) edit(g cluster.Generation) config.FileEdit {
 	e := config.FileEdit{Director: m.name, From: m.record.Applied, To: m.file.Text}
 	if m.record.Staged != "" && hostconf.Contains(g, m.record.StagedEdit(m.name)) {
 		e.From = m.record.Staged
 	}
+	if m.force && m.isRefused(g, e) && len(hostconf.Differences(g, m.name, e.From)) > 0 {
+		e.From, m.overrules = hostconf.Part(g, m.name, e.From), true
+	}
 	return e
+}
+
+// isRefused reports whether pushes keep a reload without --force from applying the file. An edit that fits them is
+// applied alone, so forcing it past another guard undoes no push.
+func (m *member) isRefused(g cluster.Generation, e config.FileEdit) bool {
+	if e.From == "" || e.From == e.To {
+		return true
+	}
+	text, found := config.MergeEdits(hostconf.Main, []string{m.name}, g.Main, g.Files, e)
+	return text == "" && found.HasErrors()
 }
 
 // settle records the file as applied, or as staged.
 func (m *member) settle(staged bool) {
 	r := m.record
+	r.Applied = cmp.Or(m.base, r.Applied)
 	if r.Path, r.Stamp, r.Staged = m.file.Path, m.file.Stamp, m.file.Text; !staged || r.Staged == r.Applied {
 		r.Applied, r.Staged = m.file.Text, ""
 	}
@@ -199,8 +219,8 @@ func (m *member) conflict(found config.Diagnostics) error {
 	}
 	return api.Errorf(api.CodeConflict, "the edit of %s conflicts with a later push: %s", m.file.Path,
 		strings.Join(lines, "; ")).
-		WithHint("nothing was changed. To keep the cluster's setting, write it into the file. To use the file's " +
-			"setting, make that change with clusterctl edit. Then reload again")
+		WithHint("nothing was changed. To keep the cluster's setting, write it into the file and reload again; or, %s",
+			hostconf.Remedy(m.file.Path))
 }
 
 // plan is what a reload does to the active generation.
@@ -215,7 +235,11 @@ type plan struct {
 // plan applies the edit together with those that wait, or else alone, or else lets it wait too.
 func (m *member) plan(now Cluster) (p plan, err error) {
 	mine := m.edit(now.Active)
-	m.record.Applied = mine.From // the cluster may have got a staged edit since clusterd last updated the record
+	if m.force { // the record must stay as it is if the reload fails
+		m.base = mine.From
+	} else { // the cluster may have got a staged edit since clusterd last updated the record
+		m.record.Applied = mine.From
+	}
 	others := slices.DeleteFunc(hostconf.Waiting(now.Active, now.Directors),
 		func(e config.FileEdit) bool { return e.Director == m.name })
 	all := append(slices.Clone(others), mine)
@@ -288,8 +312,12 @@ func (m *member) applyToCluster(ctx context.Context, hasLocal bool) (res result,
 			WithHint("%s. Correct the file that is wrong, and reload on its director", keepsRunning)
 	case p.waits:
 		res.Result, res.WaitsFor = "waiting", p.waitsFor
+		others := strings.Join(p.waitsFor, ", ")
+		if m.force {
+			others += " (with --force if that file has it already)"
+		}
 		res.text = fmt.Sprintf("the edit takes effect once it is also made and reloaded on %s. Alone it is not valid: %s",
-			strings.Join(p.waitsFor, ", "), firstError(p.mismatch))
+			others, firstError(p.mismatch))
 	case p.next.Files == nil:
 		res.Result, res.text = "unchanged", fmt.Sprintf("generation %d has the edit already", res.Generation)
 	default:
@@ -371,6 +399,9 @@ func (m *member) applyLocally(ctx context.Context, directors []string, local *ge
 	case local == nil:
 		m.settle(false)
 		return result{Result: "unchanged", text: "the running configuration has the edit already"}, nil
+	}
+	if active, _ := m.gens.Active(); m.force {
+		m.base = m.edit(active).From
 	}
 	m.settle(true)
 	todo := "When the cluster has quorum, reload again to share it"

@@ -28,16 +28,22 @@ import (
 
 // result is the outcome of a reload.
 type result struct {
-	Result     string   `json:"result"` // active, unchanged, waiting, local or signalled
+	Result     string   `json:"result"` // active, unchanged, waiting, local, written or signalled
 	Generation int64    `json:"generation,omitempty"`
 	WaitsFor   []string `json:"waits_for,omitempty"`
+	// Differs says that the file is still not what runs, because of changes that were pushed.
+	Differs bool `json:"differs,omitempty"`
 
-	text string
+	text   string
+	noEdit bool
 }
+
+// options choose which side wins where a member's file and the cluster differ. Without them, only edits count.
+type options struct{ force, fromCluster bool }
 
 // Reload returns the command.
 func Reload(c *cli.Session) *cobra.Command {
-	var force bool
+	var o options
 	cmd := &cobra.Command{Use: "reload [FILE]", Short: "apply the edits of this host's keepalived.conf",
 		Args: console.OneArgAtMost("FILE"),
 		Long: `Apply what was edited in this host's keepalived.conf since its last reload. With
@@ -49,23 +55,33 @@ directors have it, such as a new password, waits for their reloads. Without
 cluster quorum, the edit becomes a local change. If a push has changed the same
 setting, nothing is applied and the exit code is 7.
 
+A push, edit or rollback does not change the file. A reload lists such
+differences, and exits with 7 if the file has no new edit. To end them, use
+--force or --from-cluster.
+
 Outside a cluster, the command signals the daemon. The exit code is 4 if the
 daemon refuses the file.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.Context != "" {
 				return console.Usagef("reload acts on this host, so it cannot be used with --context")
 			}
-			res, err := reload(cmd.Context(), c, strings.Join(args, ""), force)
+			if o.force && o.fromCluster {
+				return console.Usagef("--force keeps the file and --from-cluster replaces it; give only one of them")
+			}
+			res, err := reload(cmd.Context(), c, strings.Join(args, ""), o)
 			if err != nil {
 				return err
 			}
 			return c.Print(res, func(w io.Writer) { console.Say(w, "%-10s %s\n", res.Result, res.text) })
 		}}
-	cmd.Flags().BoolVar(&force, "force", false, "apply an edit that push would accept only with --force")
+	cmd.Flags().BoolVar(&o.force, "force", false, "apply an edit that push would accept only with --force. If there "+
+		"is no new edit, or if it conflicts, apply the whole file and undo what was pushed for this director")
+	cmd.Flags().BoolVar(&o.fromCluster, "from-cluster", false, "on a member, replace the file with what this "+
+		"director runs, and keep the previous file as FILE"+backupSuffix)
 	return cmd
 }
 
-func reload(ctx context.Context, c *cli.Session, path string, force bool) (result, error) {
+func reload(ctx context.Context, c *cli.Session, path string, o options) (result, error) {
 	pid, standalone, stateDir := control.ReadLock(filepath.Dir(c.Socket))
 	if main, _ := strconv.Atoi(os.Getenv("MAINPID")); main > 0 { // systemd names the daemon of the unit
 		pid, standalone = main, cmp.Or(standalone, dropin.ConfigFile)
@@ -75,6 +91,8 @@ func reload(ctx context.Context, c *cli.Session, path string, force bool) (resul
 	switch {
 	case pid != 0 && pid == placeholder.PID:
 		socket = api.DefaultSocket
+	case standalone != "" && o.fromCluster:
+		return result{}, console.Usagef("--from-cluster: this host's daemon is not a cluster member")
 	case standalone != "":
 		return signalDaemon(c, pid)
 	}
@@ -86,7 +104,7 @@ func reload(ctx context.Context, c *cli.Session, path string, force bool) (resul
 	if err != nil {
 		return result{}, err
 	}
-	m := &member{c: c, client: api.NewClient(socket), stateDir: stateDir, force: force}
+	m := &member{c: c, client: api.NewClient(socket), stateDir: stateDir, options: o}
 	defer m.client.Close()
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, 2*cli.DefaultTimeout))
 	defer cancel()
