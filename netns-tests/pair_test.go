@@ -187,7 +187,9 @@ func TestDroppedDirectorReturns(t *testing.T) {
 		"    unicast_peer {\n@^d1 %s\n@^d2 %s\n}\n    virtual_ipaddress", addresses["d1"], addresses["d2"]), 1)
 	w.ctl("d1", "push", w.write("pair.conf", text))
 	w.end("d1", "clusterd", syscall.SIGTERM)
+	w.comesToPrint(30*time.Second, "d2", "member add d1", "clusterctl recover --help")
 	w.comesToPrint(30*time.Second, "d2", "recover --lost d1 -y", "exit 0\n")
+	w.comesToPrint(10*time.Second, "d2", "status --check", "DEGRADED", "d2 is the only director")
 	// With another VRID, d1 does not even hear the owner.
 	w.prints("d2", "push --if-rev 1 --watch 0 "+w.write("next.conf", strings.Replace(withAddedVIP(text), " 51", " 52", 1)), 0)
 	w.owned(10*time.Second, "d2", addedVIP, "d2")

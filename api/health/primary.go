@@ -143,13 +143,22 @@ func (s *Status) decidedBy(script string, p Problem) bool {
 // HeardOwner returns the router whose adverts a director has recently seen for an instance that stands by, if
 // any. Such an instance follows no election, so it knows no master.
 func HeardOwner(st *api.NodeStatus, in node.InstanceStatus) netip.Addr {
+	if in.Standby == "" {
+		return netip.Addr{}
+	}
+	return advertiser(st, in).Address
+}
+
+// advertiser returns another router that still advertises the VRID of an instance in FAULT, or the zero value.
+func advertiser(st *api.NodeStatus, in node.InstanceStatus) node.HeardRouter {
 	for _, h := range st.Heard {
-		if in.Standby != "" && h.VRID == in.VRID && h.Interface == in.Interface && h.Address.Is4() == in.Source.Is4() &&
-			h.Address != in.Source && h.Priority > 0 && !h.Silent && st.Time.Sub(h.Last) < node.HeardEvery*3/2 {
-			return h.Address
+		sameRouter := h.VRID == in.VRID && h.Interface == in.Interface && h.Address.Is4() == in.Source.Is4()
+		advertises := h.Priority > 0 && !h.Silent && st.Time.Sub(h.Last) < node.HeardEvery*3/2
+		if sameRouter && advertises && h.Address != in.Source {
+			return h
 		}
 	}
-	return netip.Addr{}
+	return node.HeardRouter{}
 }
 
 // unseenPrimary names a router that has recently advertised an instance, and that cannot be asked whether it still

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"quorate/api"
+	"quorate/cluster"
 	"quorate/internal/rules/problem"
 	"quorate/node"
 )
@@ -183,6 +185,7 @@ func (s *Status) mergeTolerance(reports []Report) {
 	if s.split != "" {
 		s.Tolerance += "\n" + s.split
 	}
+	s.checkSurvivor(reports)
 	if v.all <= 2 && (s.Etcd == "" || v.all == 1) && !slices.ContainsFunc(s.Problems,
 		func(p Problem) bool { return p.Verdict != Healthy }) {
 		todo := "add a third director or a witness (a member that only votes): clusterctl member add"
@@ -195,6 +198,23 @@ func (s *Status) mergeTolerance(reports []Report) {
 			}
 		}
 		s.note(Healthy, problem.FewMembers, s.Cluster, s.Tolerance, todo)
+	}
+}
+
+// aloneOnPurpose is how long after a recovery a single director is taken for the intended size of the cluster.
+const aloneOnPurpose = 30 * 24 * time.Hour
+
+// checkSurvivor warns while the directors that a recovery has dropped are not replaced. Their VIPs had a backup before.
+func (s *Status) checkSurvivor(reports []Report) {
+	directors := slices.DeleteFunc(slices.Clone(reports), func(r Report) bool { return r.Member.Witness })
+	if len(directors) != 1 || directors[0].Status == nil || len(s.VIPs)+len(s.Routes) == 0 {
+		return
+	}
+	name, st := directors[0].Member.Name, directors[0].Status
+	recent := st.Recovered != nil && st.Time.Sub(st.Recovered.Time) < aloneOnPurpose
+	if recent && slices.ContainsFunc(st.Recovered.Lost, func(m cluster.Member) bool { return !m.Witness }) {
+		s.note(Degraded, problem.Alone, name, fmt.Sprintf("%s is the only director since the recovery at %s, so no member "+
+			"can take over its VIPs", name, api.Day(st.Recovered.Time)), "add a second director: clusterctl member add").of(name)
 	}
 }
 

@@ -57,6 +57,9 @@ func (s *Status) mergeVIPs(reports []Report) {
 	}
 	for _, name := range names {
 		line := vipLine(name, claims[name], reports)
+		if s.Standalone == "" {
+			line.findOutsideOwner(claims[name], reports)
+		}
 		line.LastOwner = lastOwner(line, claims[name], reports)
 		line.Peer = line.Peer || s.Standalone != "" && line.OfStranger()
 		line.Unseen = len(line.Owners) == 0 && silent > 0 && s.ownFault(reports) != "" ||
@@ -90,6 +93,25 @@ func (s *Status) mergeVIPs(reports []Report) {
 			}
 			l.addedLater(claims[name])
 			s.VIPs = append(s.VIPs, l)
+		}
+	}
+}
+
+// findOutsideOwner names a router outside the cluster that serves an instance while the members have it in FAULT, where
+// they follow no election. That is keepalived halfway through a conversion.
+func (l *VIPLine) findOutsideOwner(cs []claim, reports []Report) {
+	if len(l.Owners) > 0 || l.Heard != "" || l.Beside != "" {
+		return
+	}
+	for _, c := range cs {
+		if !c.live || c.in.State != "FAULT" || c.standsBy() {
+			continue
+		}
+		h := advertiser(c.by.Status, c.in)
+		hasVIP := slices.ContainsFunc(h.VIPs, func(v string) bool { return slices.Contains(c.in.VIPs, v) })
+		if hasVIP && !slices.ContainsFunc(reports, func(r Report) bool { return r.Sends(h.Address) }) {
+			l.Heard, l.Peer = h.Address.String(), c.in.Peer
+			return
 		}
 	}
 }

@@ -10,6 +10,7 @@ const (
 	RemovedMember    Code = "member.removed"
 	Dropped          Code = "member.dropped"
 	Refused          Code = "member.refused"
+	Alone            Code = "member.alone"
 	Drained          Code = "member.drained"
 	NoQuorum         Code = "cluster.no-quorum"
 	FewMembers       Code = "cluster.few-members"
@@ -105,6 +106,7 @@ var table = []Spec{
 		[]Code{"flows.behind", "flows.unsynced", "member.unreached"}},
 	{"cluster.upgrading", Warning, Management, notifies, "the upgrade from 506b534 is unfinished", nil},
 	{"config.behind", Warning, Management, notifies, "a director runs an older generation", nil},
+	{"config.differs", Remark, NoImpact, 0, "a director's keepalived.conf is not what runs", nil},
 	{"config.edited", Warning, Management, notifies, "an edit of a director's keepalived.conf is not in force", nil},
 	{"config.failed", Warning, Management, notifies, "a director cannot run the active generation",
 		[]Code{"config.behind"}},
@@ -132,6 +134,7 @@ var table = []Spec{
 		nil},
 	{"lvs.servers-down", Warning, Redundancy, asService | rollsBack, "some real servers are down", nil},
 	{"mail.failed", Remark, NoImpact, 0, "mail cannot be delivered", nil},
+	{"member.alone", Warning, Redundancy, notifies, "a recovery has left only one director", nil},
 	{"member.drained", Remark, NoImpact, 0, "a director is drained", nil},
 	{"member.dropped", Warning, Redundancy, notifies, "a director must rejoin after a recovery",
 		[]Code{"cluster.given-up"}},

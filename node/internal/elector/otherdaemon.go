@@ -206,6 +206,8 @@ func (e *Elector) coexistence() event.Condition {
 		c.Text = fmt.Sprintf(
 			"%s also runs VRRP on this host and owns %s; the two daemons do not receive each other's adverts",
 			e.otherDaemon.name, event.Abridge(owns))
+	case how != "": // this is a step of every takeover from keepalived
+		c.Text = e.otherDaemon.name + " also runs VRRP on this host, and has not been replaced yet"
 	}
 	return c
 }

@@ -40,10 +40,10 @@ func (g *group) standsBy() bool {
 // minSilence keeps a short stall of this host from looking like the silence of a router with fast adverts.
 const minSilence = 2 * time.Second
 
-// standsByFor reports whether a router advertises the VRID of an instance that stands by.
+// standsByFor reports whether a router advertises the VRID of an instance in FAULT, such as one that stands by.
 func (e *Elector) standsByFor(r *routerRow) bool {
 	i := e.index.byVRID[r.vridKey]
-	return i != nil && i.m.State() == vrrp.Fault && i.standby() != ""
+	return i != nil && i.m.State() == vrrp.Fault
 }
 
 // fellSilent reports whether a router that an instance stands by for has been silent for longer than any backup

@@ -33,7 +33,7 @@ type HeardRouter struct {
 	Rejected  string        `json:"rejected,omitempty"` // why this director rejects its adverts
 	// Left says that its last advert had priority 0, so its VRID is free.
 	Left bool `json:"left,omitempty"`
-	// Silent says that an instance that stands by received its adverts, and that they have stopped.
+	// Silent says that an instance in FAULT received its adverts, and that they have stopped.
 	Silent  bool          `json:"silent,omitempty"`
 	First   time.Time     `json:"first"` // stamped by the driver from FirstAt
 	Last    time.Time     `json:"last"`

@@ -109,6 +109,9 @@ func (i *instance) status(e *Elector) InstanceStatus {
 	} else if s.Peer = slices.Contains(e.cluster().Peers, s.Master); i.otherHoldsVIPs(e) {
 		s.Beside = e.otherDaemon.name
 	}
+	if i.m.State() == vrrp.Fault { // it follows no master, but still receives adverts
+		s.Peer = slices.Contains(e.cluster().Peers, i.rx.from)
+	}
 	if i.group != nil {
 		s.Group = i.group.cfg.Name
 	}

@@ -82,6 +82,10 @@ prints these fields:
 				if c.Output != "table" {
 					continue
 				}
+				ds, ownKeywords := input.SplitOwnKeywords(ds)
+				if len(ownKeywords) > 0 && !failed {
+					who += ", but not for keepalived, which lacks " + console.Clean(strings.Join(ownKeywords, ", "))
+				}
 				if failed {
 					input.ShowDiagnostics(c.Err, ds, src)
 					console.Say(c.Err, "clusterctl: %s%s: %s\n", console.Clean(main), who, api.Findings(ds))

@@ -47,8 +47,7 @@ command. The token is not tied to them: any host can use it, once.`,
 			for _, old := range own.Store.Members {
 				if own.Standalone == "" && (old.Name == m.Name || old.Address == m.Address) {
 					return api.Errorf(api.CodeConflict, "%s at %s is already a member", old.Name, old.Address).
-						WithHint("choose another name and address, or replace that director: "+
-							"clusterctl member replace %s", shellescape.Quote(old.Name))
+						WithHint("%s", adviseReplacement(old.Name, own.Store.HasQuorum))
 				}
 			}
 			t, err := cl.CreateToken(ctx, req)
@@ -72,4 +71,14 @@ command. The token is not tied to them: any host can use it, once.`,
 	cmd.Flags().BoolVar(&m.Witness, "witness", false, "print the command for a witness, which only votes")
 	console.DurationVar(cmd.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long the token is valid")
 	return cmd
+}
+
+// adviseReplacement says how a new host gets the name or address of a member.
+func adviseReplacement(name string, hasQuorum bool) string {
+	if hasQuorum {
+		return "choose another name and address, or replace that director: clusterctl member replace " +
+			shellescape.Quote(name)
+	}
+	return "without cluster quorum, no member can be added or replaced. Start the other members. If they are " +
+		"permanently lost, see clusterctl recover --help, and then repeat this command"
 }

@@ -320,7 +320,7 @@ var stepLabels = map[string]string{
 // showStep prints one step of a push. A rollback omits the file's warnings: they were shown when it was
 // first pushed, and the operator is in a hurry.
 func showStep(c *cli.Session, e api.PushEvent, src config.Source, rollback bool) {
-	ds := config.Diagnostics(e.Diagnostics)
+	ds, _ := input.SplitOwnKeywords(e.Diagnostics)
 	label := cmp.Or(stepLabels[e.Step], console.Clean(e.Step))
 	switch e.Step {
 	case "render":

@@ -67,7 +67,7 @@ func checkStatus(ctx context.Context, c *cli.Session) error {
 			Problems: []health.Problem{{Verdict: "UNKNOWN", Text: e.Message, Todo: e.Hint}}}
 		line = "UNKNOWN " + console.Clean(err.Error())
 	} else {
-		line = verdictLine(st)
+		line = verdictLine(st, inFull)
 		code = slices.Index([]health.Verdict{health.Healthy, health.Degraded, health.Critical}, st.Verdict)
 	}
 	err = c.Print(st, func(w io.Writer) { console.Say(console.Verbatim(w), "%s\n", line) })

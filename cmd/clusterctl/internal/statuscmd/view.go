@@ -50,11 +50,21 @@ const (
 	omitLesser           // all problems but the worst
 )
 
-// verdictLine is the first line of a status: the verdict and, unless it is healthy, the worst problem.
-func verdictLine(s *health.Status) string {
+// headline returns the first sentence of a long problem, which the end of the status has in full.
+func headline(text string) string {
+	if first, _, found := strings.Cut(text, ". "); found && len(text) > 3*screenColumns {
+		return first
+	}
+	return text
+}
+
+func inFull(text string) string { return text }
+
+// verdictLine is the verdict and, unless it is healthy, the worst problem as shorten returns it.
+func verdictLine(s *health.Status, shorten func(string) string) string {
 	v := string(s.Verdict)
 	if problems := health.Grouped(s.Problems); s.Verdict != health.Healthy && len(problems) > 0 {
-		v += ": " + problems[0].Text
+		v += ": " + shorten(problems[0].Text)
 		problems = slices.DeleteFunc(problems, func(p health.Problem) bool {
 			return p.Verdict == health.Healthy || p.ExplainedBy != ""
 		})
@@ -79,7 +89,11 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 
 // status prints the verdict first and the problems last, next to the prompt.
 func (v view) status(w io.Writer, s *health.Status) {
-	console.Say(w, "%s\n", v.paint(s.Verdict, verdictLine(s)))
+	shorten := headline
+	if s.Removed { // the problem is not repeated
+		shorten = inFull
+	}
+	console.Say(w, "%s\n", v.paint(s.Verdict, verdictLine(s, shorten)))
 	if s.Removed {
 		console.Say(w, "-> %s\n", s.Problems[0].Todo)
 		return

@@ -118,7 +118,7 @@ func parseCondition(text string) (condition, error) {
 			if st.Verdict == health.Healthy {
 				return starting(st)
 			}
-			return verdictLine(st)
+			return verdictLine(st, inFull)
 		}, nil
 	case text == "quorum":
 		return func(st *health.Status) string {
