@@ -147,13 +147,13 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return text, "on " + name + ": systemctl start clusterd; if it was not stopped on purpose, run " +
 			"systemctl status clusterd first"
 	case failure == problem.NoHost:
-		replace := "member replace"
+		help := "clusterctl member replace --help"
 		if !s.Quorum && s.Etcd == "" { // which that command needs
-			replace = "recover"
+			help = "clusterctl recover --help"
 		}
 		return text + heard,
 			fmt.Sprintf("check that the host is powered on, is connected and still has the address %s, "+
-				"then check the firewalls. If the host is permanently lost, see clusterctl %s --help", host, replace)
+				"then check the firewalls. If the host is permanently lost, see %s", host, help)
 	}
 	if r.Echo == EchoAnswered && leads { // its heartbeats arrive
 		return text + ". Its host still responds to pings, and its cluster heartbeats arrived a moment " +

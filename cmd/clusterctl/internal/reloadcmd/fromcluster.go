@@ -101,7 +101,17 @@ func (m *member) vet(draft string, g cluster.Generation) error {
 	files := config.Files{hostconf.Main: f.Text}
 	cfg, found := config.Parse(hostconf.Main, files, config.Options{ConfigID: m.name})
 	refused := judge.Forbidden(judge.ErrandsOf(cfg), statedir.Policy(m.stateDir), m.name)
-	lines, own := strings.Split(f.Text, "\n"), strings.Split(m.file.Text, "\n")
+	refused = append(refused, newPaths(found, f.Text, m.file.Text)...)
+	if refused.HasErrors() {
+		return input.Invalid(m.c, refused, files, "nothing was changed. Follow the hints above, and try again")
+	}
+	return nil
+}
+
+// newPaths returns an error for each line of a configuration that has a path which only keepalived uses, unless the
+// host's own file has that line. found are the configuration's diagnostics.
+func newPaths(found config.Diagnostics, conf, ownConf string) (refused config.Diagnostics) {
+	lines, own := strings.Split(conf, "\n"), strings.Split(ownConf, "\n")
 	for _, d := range found {
 		if d.Code != "no-effect" || d.Line == 0 || int(d.Line) > len(lines) {
 			continue
@@ -114,8 +124,5 @@ func (m *member) vet(draft string, g cluster.Generation) error {
 			refused = append(refused, d)
 		}
 	}
-	if refused.HasErrors() {
-		return input.Invalid(m.c, refused, files, "nothing was changed. Follow the hints above, and try again")
-	}
-	return nil
+	return refused
 }
