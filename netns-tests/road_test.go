@@ -229,7 +229,7 @@ func TestReloadOnMembers(t *testing.T) {
 		r.edit("d2", "2.2400/24", "2.240/24")
 		r.edit("d2", "    }\n    notify ", "    notify ")
 		r.expect(r.reloadFile("d2"), 4, "would have no effect", "lost brace")
-		r.shared("notify.sh")
+		r.shared("notify " + r.dir + "/notify.sh")
 		r.edit("d2", "    notify ", "    }\n    notify ")
 		r.edit("d2", "interface eth0", "interface eht0")
 		r.expect(r.reloadFile("d2"), 4, r.file("d2")+":5:", "and reload again")
