@@ -366,7 +366,8 @@ func (d *decoder) community(w syntax.Word, kw string) (string, bool) {
 	for k, part := range parts {
 		n, err := strconv.ParseUint(part, 10, bits)
 		if err != nil || len(parts) == 1 {
-			d.unusable(w, kw, "use ASN:N (each up to 65535), ASN:N:N (each up to 4294967295), no-export or no-advertise",
+			d.unusable(w, kw,
+				"use ASN:N (each up to 65535), ASN:N:N (each up to 4294967295), no-export or no-advertise",
 				fmt.Errorf("%q is not a BGP community", lex.Shorten(w.Text)))
 			return "", false
 		}

@@ -133,6 +133,7 @@ func TestKeepalivedAgrees(t *testing.T) {
 
 // keepalived exits at once if most keywords lack their value, and skips the others.
 func TestMissingValues(t *testing.T) {
+	t.Parallel()
 	testenv.Need(t, "keepalived")
 	keepalived, _ := testenv.Find("keepalived")
 	file, compared := filepath.Join(t.TempDir(), "k.conf"), 0
@@ -147,7 +148,9 @@ func TestMissingValues(t *testing.T) {
 				text, line = around(p.Path, name+"\npath /")
 			}
 			ds := Lint("k", Files{"k": text}, Options{})
-			at := slices.IndexFunc(ds, func(d Diagnostic) bool { return d.Code == "missing-value" && int(d.Line) == line })
+			at := slices.IndexFunc(ds, func(d Diagnostic) bool {
+				return d.Code == "missing-value" && int(d.Line) == line
+			})
 			if at < 0 || ds[at].Keepalived == diag.Untested {
 				continue
 			}

@@ -50,12 +50,16 @@ func reactionToNoValue(block, kw string) diag.Reaction {
 // all others it exits.
 var optionalValues = map[string]string{
 	"": "net_namespace instance track_group vrrp_sync_group vrrp_instance",
-	"global_defs": "router_id notification_email_from smtp_helo_name startup_script startup_script_timeout shutdown_script shutdown_script_timeout " +
-		"min_auto_priority_delay default_interface lvs_timeouts lvs_sync_daemon vrrp_garp_extra_if vrrp_vmac_garp_intvl " +
-		"vrrp_priority vrrp_rt_priority vrrp_cpu_affinity checker_priority checker_rt_priority checker_cpu_affinity bfd_priority bfd_rt_priority bfd_cpu_affinity " +
-		"notify_fifo notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script lvs_notify_fifo lvs_notify_fifo_script snmp_socket dbus_service_name script_user " +
-		"vrrp_netlink_cmd_rcv_bufs vrrp_netlink_monitor_rcv_bufs lvs_netlink_cmd_rcv_bufs lvs_netlink_monitor_rcv_bufs process_monitor_rcv_bufs " +
-		"vrrp_rx_bufs_policy vrrp_rx_bufs_multiplier reload_time_file tmp_config_directory",
+	"global_defs": "router_id notification_email_from smtp_helo_name startup_script startup_script_timeout " +
+		"shutdown_script shutdown_script_timeout min_auto_priority_delay default_interface " +
+		"lvs_timeouts lvs_sync_daemon vrrp_garp_extra_if vrrp_vmac_garp_intvl vrrp_priority " +
+		"vrrp_rt_priority vrrp_cpu_affinity checker_priority checker_rt_priority " +
+		"checker_cpu_affinity bfd_priority bfd_rt_priority bfd_cpu_affinity notify_fifo " +
+		"notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script lvs_notify_fifo " +
+		"lvs_notify_fifo_script snmp_socket dbus_service_name script_user " +
+		"vrrp_netlink_cmd_rcv_bufs vrrp_netlink_monitor_rcv_bufs lvs_netlink_cmd_rcv_bufs " +
+		"lvs_netlink_monitor_rcv_bufs process_monitor_rcv_bufs vrrp_rx_bufs_policy " +
+		"vrrp_rx_bufs_multiplier reload_time_file tmp_config_directory",
 	"track_file":                              "file weight init_file",
 	"vrrp_track_file":                         "file weight init_file",
 	"vrrp_script":                             "script",
@@ -68,12 +72,14 @@ var optionalValues = map[string]string{
 	"virtual_server.real_server":              "virtualhost snmp_name",
 	"virtual_server.real_server.SMTP_CHECK":   "helo_name",
 	"virtual_server.real_server.MISC_CHECK":   "misc_path user",
-	"virtual_server.real_server.HTTP_GET.url": "regex",
-	"virtual_server.real_server.SSL_GET.url":  "regex",
+	"virtual_server.real_server.HTTP_GET.url": optionalInURL,
+	"virtual_server.real_server.SSL_GET.url":  optionalInURL,
 	"virtual_server.real_server.FILE_CHECK":   "weight",
 	"virtual_server.real_server.BFD_CHECK":    "name",
 	"virtual_server.real_server.UDP_CHECK":    "payload",
 }
+
+const optionalInURL = "status_code virtualhost regex regex_options regex_min_offset regex_max_offset regex_stack"
 
 // firstCounts lists the keywords of each block whose repetitions keepalived skips. A stored generation
 // still means the last one, as in every release.

@@ -38,8 +38,8 @@ func TestParseAsKeepalived(t *testing.T) {
 			skipped: []string{"k.conf:2", "more.conf:5", "k.conf:11"}, priority: 80},
 		{name: "block in an unclosed list", more: "virtual_routes {\nvrrp_sync_group G {\n}",
 			skipped: []string{"more.conf:2"}, priority: 100},
-		{name: "unclosed quote", more: "priority 90 \"\nnotify \"/bin/true x", skipped: []string{"more.conf:1", "more.conf:2"},
-			priority: 90},
+		{name: "unclosed quote", more: "priority 90 \"\nnotify \"/bin/true x",
+			skipped: []string{"more.conf:1", "more.conf:2"}, priority: 90},
 		{name: "script that is defined too late", before: "vrrp_instance A {\n track_script {\n late\n }\n" +
 			" interface eth0\n virtual_router_id 8\n virtual_ipaddress {\n 192.0.2.11\n }\n}\n",
 			after: "vrrp_script late {\n script /bin/false\n}\n", skipped: []string{"k.conf:3"}, priority: 100},
@@ -95,7 +95,8 @@ type hostFiles struct {
 func (h hostFiles) Env(name string) (string, bool) { v, ok := h.env[name]; return v, ok }
 
 // readBothWays returns what the daemon and an import make of withLine.
-func readBothWays(more string, env map[string]string) (runs, imported *config.Config, ofDaemon, ofImport config.Diagnostics) {
+func readBothWays(more string, env map[string]string) (runs, imported *config.Config,
+	ofDaemon, ofImport config.Diagnostics) {
 	src := hostFiles{config.Files{"/etc/k/k.conf": strings.Replace(withLine, "more", "d/more", 1),
 		"/etc/k/d/more.conf": more + "\n"}, env}
 	runs, ofDaemon = config.ParseAsKeepalived("/etc/k/k.conf", src, config.Options{})
@@ -117,7 +118,8 @@ func TestKeysThatKeepalivedReads(t *testing.T) {
 		`"hex:` + strings.Repeat(" ABc ", 16) + `"`:  {Secret: secret},
 	} {
 		for _, other := range []string{"", "\nmisspelt"} { // with it, the importer reads the file for the daemon too
-			runs, imported, a, b := readBothWays(hmacBlock(key)+other, map[string]string{"KEY": strings.Repeat("ab0c", 16)})
+			runs, imported, a, b := readBothWays(hmacBlock(key)+other,
+				map[string]string{"KEY": strings.Repeat("ab0c", 16)})
 			if a.HasErrors() || b.HasErrors() {
 				t.Fatalf("%s: %s; %s", key, a.Errors(), b.Errors())
 			}

@@ -46,7 +46,8 @@ func openGroup(d *decoder, s *syntax.Stmt) bool {
 func openMembers(d *decoder, s *syntax.Stmt) bool {
 	if len(d.group.Members) > 0 {
 		d.WarnSkipf(s.Pos, "duplicate-keyword", "group", "list all members in one group block",
-			"vrrp_sync_group %s has members already; keepalived ignores this block and the lines after it", d.group.Name)
+			"vrrp_sync_group %s has members already; keepalived ignores this block and the lines after it",
+			d.group.Name)
 	}
 	return true
 }

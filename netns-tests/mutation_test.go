@@ -148,9 +148,8 @@ func settle(quiet time.Duration, moot func() bool, daemons ...*loneDaemon) {
 // onlyCheckerExits reports whether the errors are in a virtual server. keepalived exits with those too, but here
 // it runs without its checker, which needs IPVS.
 func onlyCheckerExits(found config.Diagnostics) bool {
-	return !slices.ContainsFunc(found, func(d config.Diagnostic) bool {
-		return !slices.Contains(strings.Fields("virtual_server real_server lb_algo lb_kind protocol connect_timeout"), d.Keyword)
-	})
+	ofLVS := strings.Fields("virtual_server real_server lb_algo lb_kind protocol connect_timeout")
+	return !slices.ContainsFunc(found, func(d config.Diagnostic) bool { return !slices.Contains(ofLVS, d.Keyword) })
 }
 
 // checkConversion fails unless import and --convert give the same configuration as the daemon, or refuse the file.
@@ -214,8 +213,9 @@ func (d *loneDaemon) recordAdverts() {
 		packet := make([]byte, 2048)
 		for n, err := socket.Read(packet); err == nil; n, err = socket.Read(packet) {
 			if n >= 28 && packet[9] == protoVRRP {
+				to, vrid := netip.AddrFrom4([4]byte(packet[16:])), packet[21]
 				d.mu.Lock()
-				d.adverts[packet[21]] = fmt.Sprintf("advert to %v: % x", netip.AddrFrom4([4]byte(packet[16:])), packet[20:n])
+				d.adverts[vrid] = fmt.Sprintf("advert to %v: % x", to, packet[20:n])
 				d.mu.Unlock()
 			}
 		}
@@ -251,19 +251,20 @@ func (d *loneDaemon) observe() string {
 // take-over leaves a keepalived running if quorate would act on other lines of its file.
 func TestTakeOverRefusesDroppedLines(t *testing.T) {
 	t.Parallel()
-	for want, edit := range map[string]*strings.Replacer{
-		"k.conf:28:9: error: 192.168.2.240 is already listed": strings.NewReplacer("192.168.2.241/24", "192.168.2.240/24"),
-		"k.conf:30:5: error: the quote that starts here":      strings.NewReplacer("notify master", `notify \"master`),
-		"no keepalived_script account":                        strings.NewReplacer("script_user root", "enable_script_security"),
+	for name, c := range map[string]struct{ old, now, want string }{
+		"repeated VIP":  {"2.241/24", "2.240/24", "k.conf:28:9: error: 192.168.2.240 is already listed"},
+		"escaped quote": {"notify master", `notify \"master`, "k.conf:30:5: error: the quote that starts here"},
+		"no user":       {"script_user root", "enable_script_security", "no keepalived_script account"},
 	} {
-		t.Run(strings.Fields(want)[len(strings.Fields(want))-1], func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			needLab(t)
 			occupy(t, inNamespaces, estimate(t))
-			d := startAlone(t, false, edit.Replace(validFiles[0]))
+			d := startAlone(t, false, strings.Replace(validFiles[0], c.old, c.now, 1))
 			d.owned(20*time.Second, "d1", vip, "d1")
 			r := d.tryCtl("d1", "take-over")
-			if missing := lacks(strings.Join(strings.Fields(r.err), " "), want); r.code != 4 || missing != "" || d.ended() {
+			missing := lacks(strings.Join(strings.Fields(r.err), " "), c.want)
+			if r.code != 4 || missing != "" || d.ended() {
 				t.Errorf("exit code %d, %s", r.code, missing)
 			}
 		})

@@ -228,7 +228,8 @@ func (p *process) statement() {
 // repeatsGroup reports whether the last statement is a group block of a sync group that has members already.
 func (p *process) repeatsGroup() bool {
 	hasMembers := func(t *node) bool { return t.kw == "group" && len(t.children) > 0 }
-	return p.last.Path() == "vrrp_sync_group" && p.last.Keyword() == "group" && slices.ContainsFunc(p.siblings(), hasMembers)
+	return p.last.Path() == "vrrp_sync_group" && p.last.Keyword() == "group" &&
+		slices.ContainsFunc(p.siblings(), hasMembers)
 }
 
 // hasEntries reports whether a block lists names or addresses. The schema gives quorate's own lists, such as

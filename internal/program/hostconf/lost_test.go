@@ -38,14 +38,18 @@ func loadText(t *testing.T, text string) (f File, valid bool) {
 	return f, !found.HasErrors()
 }
 
-// inForce counts the lines of a Text that are neither comments nor braces.
-func inForce(text string) (n int) {
+// lacksLine reports whether a line of an earlier Text is not in force in text.
+func lacksLine(text, earlier string) bool {
+	inForce := map[string]bool{"": true}
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" && line != "}" && line[0] != '#' {
-			n++
+		inForce[strings.Trim(line, " {}\n")] = true
+	}
+	for line := range strings.Lines(earlier) {
+		if !inForce[strings.Trim(line, " {}\n")] {
+			return true
 		}
 	}
-	return n
+	return false
 }
 
 // No lost or extra brace or quote takes a line out of force unnoticed.
@@ -66,7 +70,7 @@ func TestLostLinesAreNamed(t *testing.T) {
 			continue
 		}
 		loses := len(f.Loses(before.Text)) > 0
-		if loses != (inForce(f.Text) < inForce(before.Text)) || len(f.Loses(f.Text)) > 0 {
+		if loses != lacksLine(f.Text, before.Text) || len(f.Loses(f.Text)) > 0 {
 			t.Errorf("Loses is %v for:\n%s", f.Loses(before.Text), f.Text)
 		}
 		if loses {
@@ -76,7 +80,8 @@ func TestLostLinesAreNamed(t *testing.T) {
 	if named < 10 {
 		t.Errorf("only %d edits lose a line", named)
 	}
-	if f, _ := loadText(t, strings.Replace(withScripts, "priority 100", "priority 100\ngarp_interval 1", 1)); f.Loses() != nil {
+	harmless := strings.Replace(withScripts, "priority 100", "priority 100\ngarp_interval 1", 1)
+	if f, _ := loadText(t, harmless); f.Loses() != nil {
 		t.Errorf("a harmless line counts: %v", f.Loses())
 	}
 }
