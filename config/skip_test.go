@@ -70,6 +70,17 @@ func TestParseAsKeepalived(t *testing.T) {
 	}
 }
 
+func TestWordsAfterScriptAreNoUser(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{`"/bin/check a" fall 1`, `"/bin/check a" b"`} {
+		cfg, _ := config.ParseAsKeepalived("k", config.Files{"k": "vrrp_script s {\nscript " + line + "\n}\n"},
+			config.Options{})
+		if cmd := cfg.Scripts[0].Command; cmd.User != "" || !slices.Equal(cmd.Argv, []string{"/bin/check", "a"}) {
+			t.Errorf("%s: got %+v", line, cmd)
+		}
+	}
+}
+
 func TestParseAsKeepalivedRefuses(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{

@@ -22,6 +22,8 @@ func scriptRules() []rule {
 			if cmd, ok := d.commandOf(s); ok {
 				if old := d.script.Command; cmd.User == "" {
 					cmd.User, cmd.Group = old.User, old.Group // a user line above
+				} else {
+					d.userAfterScript(s)
 				}
 				if len(d.script.Command.Argv) > 0 {
 					d.Warnf(s.Pos, "duplicate-keyword", "script", "delete the line at "+
@@ -61,6 +63,16 @@ func openScript(d *decoder, s *syntax.Stmt) bool {
 	d.script = &Script{Name: w.Text, Pos: s.Pos}
 	d.cfg.Scripts = append(d.cfg.Scripts, d.script)
 	return true
+}
+
+// userAfterScript reports the words after the command of a script line. keepalived takes no user there.
+func (d *decoder) userAfterScript(s *syntax.Stmt) {
+	parts, _ := lex.SplitQuoted(s.Rest.Text, false)
+	end := parts[1].Offset
+	d.Add(Diagnostic{Severity: Warning, Code: "surplus-words", Pos: s.Rest.PosAt(end), Keyword: "script",
+		Message:    "keepalived ignores the words after the command of a script line",
+		Hint:       `put the whole command in double quotes; to set the user, add a "user" line`,
+		Keepalived: diag.Skips, Instead: "script " + strings.TrimRight(syntax.Literal(s.Rest.Text[:end]), lex.Blanks)})
 }
 
 func closeScript(d *decoder, s *syntax.Stmt) {

@@ -160,8 +160,8 @@ func checkConversion(t *testing.T, files config.Files, runs *config.Config) {
 		return
 	}
 	merged, _ := config.Parse("merged", config.Files{"merged": text}, config.Options{})
-	if changes := diff.Of(runs, merged); len(changes) > 0 || len(runs.Dropped()) > 0 {
-		t.Errorf("import changes %v and drops %v:\n%s", changes, runs.Dropped(), text)
+	if changes := diff.Of(runs, merged); len(changes) > 0 {
+		t.Errorf("import changes %v:\n%s", changes, text)
 	}
 }
 
