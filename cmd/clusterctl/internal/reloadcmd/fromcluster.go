@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"quorate/api"
 	"quorate/cluster"
@@ -99,30 +97,17 @@ func (m *member) vet(draft string, g cluster.Generation) error {
 			WithHint("nothing was changed. To see the configuration: clusterctl render --show-secrets")
 	}
 	files := config.Files{hostconf.Main: f.Text}
-	cfg, found := config.Parse(hostconf.Main, files, config.Options{ConfigID: m.name})
+	cfg, _ := config.Parse(hostconf.Main, files, config.Options{ConfigID: m.name})
 	refused := judge.Forbidden(judge.ErrandsOf(cfg), statedir.Policy(m.stateDir), m.name)
-	refused = append(refused, newPaths(found, f.Text, m.file.Text)...)
+	_, foreign := hostconf.WithoutForeignPaths(f.Text, m.file.Text)
+	for _, p := range foreign {
+		refused = append(refused, config.Diagnostic{Severity: config.Error, Code: judge.CodeForbidden,
+			Pos: config.Pos{File: hostconf.Main, Line: int32(p.Line)}, Keyword: p.Keyword,
+			Message: p.Keyword + " names a path that keepalived would use as root",
+			Hint:    "delete the line with clusterctl edit, or add it to this host's file yourself"})
+	}
 	if refused.HasErrors() {
 		return input.Invalid(m.c, refused, files, "nothing was changed. Follow the hints above, and try again")
 	}
 	return nil
-}
-
-// newPaths returns an error for each line of a configuration that has a path which only keepalived uses, unless the
-// host's own file has that line. found are the configuration's diagnostics.
-func newPaths(found config.Diagnostics, conf, ownConf string) (refused config.Diagnostics) {
-	lines, own := strings.Split(conf, "\n"), strings.Split(ownConf, "\n")
-	for _, d := range found {
-		if d.Code != "no-effect" || d.Line == 0 || int(d.Line) > len(lines) {
-			continue
-		}
-		words := strings.Fields(lines[d.Line-1])
-		isOwn := slices.ContainsFunc(own, func(line string) bool { return slices.Equal(strings.Fields(line), words) })
-		if strings.Contains(lines[d.Line-1], "/") && !isOwn {
-			d.Severity, d.Message = config.Error, d.Keyword+" names a path that keepalived would use as root"
-			d.Hint = "delete the line with clusterctl edit, or add it to this host's file yourself"
-			refused = append(refused, d)
-		}
-	}
-	return refused
 }

@@ -37,7 +37,7 @@ type keepalivedFile struct {
 	written bool
 	// included are the files that the one at Path includes, and created the scripts that did not exist.
 	included, created []string
-	dropped           []string // the keywords that text lacks, although the configuration has them
+	dropped           []hostconf.ForeignPath
 }
 
 // unconfinedDir is where the distributions with SELinux want keepalived's scripts. Elsewhere, the policy lets a
@@ -72,7 +72,7 @@ func planFile(c *cli.Session, main string, src config.Source, director, path, co
 			"Follow the hints above, or add --force to go without these lines")
 	}
 	own, found := hostconf.Load("", path, configID)
-	text, dropped := withoutForeignPaths(text, own.Text)
+	text, dropped := hostconf.WithoutForeignPaths(text, own.Text)
 	f = keepalivedFile{Path: path, text: text, scripts: scripts, quiet: withoutNotifications(text), dropped: dropped}
 	f.cfg, _ = config.Parse(path, config.Files{path: text}, config.Options{})
 	f.included = slices.DeleteFunc(slices.Sorted(maps.Keys(own.Stamp.Files)), func(p string) bool { return p == path })

@@ -109,8 +109,8 @@ func (b *HandBack) Summary() (text string) {
 			text += "; the previous file, with its comments and any edit that was not in force, is " + b.Path + backupSuffix
 		}
 		text += "\n"
-		if len(b.dropped) > 0 {
-			text += "the new file lacks " + strings.Join(b.dropped, ", ") + ", which had no effect in quorate\n"
+		for _, d := range b.dropped {
+			text += "the new file lacks " + d.Keyword + ", which had no effect in quorate\n"
 		}
 		if len(b.included) > 0 {
 			text += "the new file has no includes, so keepalived no longer reads " + strings.Join(b.included, ", ") + "\n"

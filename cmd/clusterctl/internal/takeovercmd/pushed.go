@@ -1,9 +1,6 @@
 package takeovercmd
 
 import (
-	"slices"
-	"strings"
-
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
@@ -25,29 +22,4 @@ func refuseForbidden(c *cli.Session, main string, src config.Source, director, s
 			"these lines with clusterctl edit, or allow them in "+statedir.PolicyPath(stateDir))
 	}
 	return nil
-}
-
-// ignoredPaths are the keywords that quorate ignores, so that no policy covers them, and whose value is a path that
-// keepalived reads, writes or deletes.
-var ignoredPaths = []string{"config_save_dir", "iproute_etc_dir", "iproute_usr_dir", "json_dump_file",
-	"reload_check_config", "reload_file", "reload_time_file", "stats_dump_file", "tmp_config_directory"}
-
-// withoutForeignPaths returns a result of config.ForKeepalived without those lines of ignoredPaths that the host's
-// own file lacks.
-func withoutForeignPaths(text, own string) (rest string, dropped []string) {
-	words := func(line string) string { return strings.Join(strings.Fields(line), " ") }
-	had := map[string]bool{}
-	for line := range strings.Lines(own) {
-		had[words(line)] = true
-	}
-	var out strings.Builder
-	for line := range strings.Lines(text) {
-		keyword, _, _ := strings.Cut(words(line), " ")
-		if slices.Contains(ignoredPaths, strings.Trim(keyword, `"`)) && !had[words(line)] {
-			dropped = append(dropped, keyword)
-		} else {
-			out.WriteString(line)
-		}
-	}
-	return out.String(), dropped
 }

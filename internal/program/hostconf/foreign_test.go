@@ -1,10 +1,11 @@
-package takeovercmd
+package hostconf
 
 import (
 	"slices"
 	"strings"
 	"testing"
 
+	"quorate/cluster"
 	"quorate/config"
 )
 
@@ -21,12 +22,16 @@ func TestIgnoredPathsAreNotHandedOver(t *testing.T) {
 		for _, pushed := range []string{"global_defs {\n\tK\t/etc/shadow\n}", "global_defs { K /etc/shadow }",
 			"global_defs {\n\"K\" \"/etc/shadow\"\n}", "$X=K\nglobal_defs {\n@d1 $X /etc/shadow\n}"} {
 			pushed = strings.Replace(pushed, "K", k.Name, 1)
-			text, _, _ := config.ForKeepalived("f", config.Files{"f": pushed + "\n"}, config.Options{ConfigID: "d1"}, "")
-			if rest, _ := withoutForeignPaths(text, "global_defs {\n"+k.Name+" /run/own\n}\n"); strings.Contains(rest, "shadow") {
-				t.Errorf("keepalived gets\n%s", rest)
-			}
-			if rest, dropped := withoutForeignPaths(text, text); rest != text || dropped != nil {
-				t.Errorf("the host's own line is dropped from\n%s", text)
+			files := config.Files{"f": pushed + "\n"}
+			translated, _, _ := config.ForKeepalived("f", files, config.Options{ConfigID: "d1"}, "")
+			for _, text := range []string{translated, Part(cluster.Generation{Main: "f", Files: files}, "d1", "")} {
+				rest, foreign := WithoutForeignPaths(text, "global_defs {\n"+k.Name+" /run/own\n}\n")
+				if strings.Contains(rest, "shadow") || strings.Contains(text, "shadow") && len(foreign) != 1 {
+					t.Errorf("keepalived gets\n%s", rest)
+				}
+				if rest, foreign = WithoutForeignPaths(text, text); rest != text || foreign != nil {
+					t.Errorf("the host's own line is dropped from\n%s", text)
+				}
 			}
 		}
 	}
