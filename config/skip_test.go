@@ -70,6 +70,15 @@ func TestParseAsKeepalived(t *testing.T) {
 	}
 }
 
+func TestSkippedLinesCauseNoOthers(t *testing.T) {
+	t.Parallel()
+	cfg, _ := config.ParseAsKeepalived("k", config.Files{"more.conf": "version 3;\nadvert_int 0.5\n",
+		"k": "vrrp_script s {\n}\nvrrp_script s {\nscript /bin/true\n}\n" + withLine}, config.Options{})
+	if len(cfg.Scripts) != 1 || cfg.Instances[0].AdvertInt.V.Seconds() != 0.5 {
+		t.Errorf("skipped %v", cfg.Skipped())
+	}
+}
+
 func TestWordsAfterScriptAreNoUser(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{`"/bin/check a" fall 1`, `"/bin/check a" b"`} {

@@ -115,10 +115,13 @@ func (im Importer) markIgnored(all []*node, id string) (_ []*node, fatal diag.Di
 		if !ok {
 			return nil, nil, false
 		}
+		if slices.ContainsFunc(found, finding.standsAlone) {
+			found = slices.DeleteFunc(found, finding.mayVanish)
+		}
 		fatal = nil
 		instead, more := map[*node]*node{}, false
 		for _, f := range found {
-			f.blameLine()
+			f = f.blameLine()
 			switch {
 			case f.Keepalived == diag.Exits:
 				if !strings.Contains(f.Message, "does not start") {
@@ -138,13 +141,23 @@ func (im Importer) markIgnored(all []*node, id string) (_ []*node, fatal diag.Di
 	return joinReplacements(all), fatal, true
 }
 
+// mayVanish reports whether the finding can be the result of another one: the interval of an instance whose
+// version line is malformed, or the second definition of a script whose first one is invalid.
+func (f finding) mayVanish() bool {
+	return f.Keyword == "advert_int" && f.Instead != "" || f.Keyword == "vrrp_script" && f.Code == "duplicate-name"
+}
+
+// standsAlone reports whether the finding's line is skipped whatever the other lines are.
+func (f finding) standsAlone() bool { return f.Keepalived == diag.Skips && !f.mayVanish() }
+
 // blameLine makes a finding about a missing keyword refer to the invalid line that has it.
-func (f *finding) blameLine() {
+func (f finding) blameLine() finding {
 	for _, line := range f.node.children {
 		if line.ignored != "" && f.Code == codeMissingKeyword && strings.HasSuffix(line.kw, f.Keyword) {
 			f.Pos, f.Message, f.Hint = line.pos, line.ignored, "fix this line"
 		}
 	}
+	return f
 }
 
 // ignore marks the node of a finding. If keepalived uses a part of it, that part is added to instead.
