@@ -102,7 +102,7 @@ func (m *member) vet(draft string, g cluster.Generation) error {
 	_, foreign := hostconf.WithoutForeignPaths(f.Text, m.file.Text)
 	for _, p := range foreign {
 		refused = append(refused, config.Diagnostic{Severity: config.Error, Code: judge.CodeForbidden,
-			Pos: config.Pos{File: hostconf.Main, Line: int32(p.Line)}, Keyword: p.Keyword,
+			Pos: config.At(hostconf.Main, p.Line, 1), Keyword: p.Keyword,
 			Message: p.Keyword + " names a path that keepalived would use as root",
 			Hint:    "delete the line with clusterctl edit, or add it to this host's file yourself"})
 	}
