@@ -25,6 +25,7 @@ func (d *decoder) finish() {
 	d.checkTrackers()
 	d.checkTrackGroups()
 	d.checkLinkDelays()
+	d.checkIgnored()
 	d.checkVMACs()
 	d.checkBGP()
 	d.chooseTimings()
@@ -50,6 +51,7 @@ type facts struct {
 	services    []addrFact      // addresses of services
 	backends    [][]addrFact    // addresses of real servers, in pieces that are never moved
 	groups      []Value[string] // virtual_server group NAME
+	ignored     []ignoredLine   // see checkIgnored
 	// what FILE_CHECK and BFD_CHECK refer to
 	fileChecks, bfdChecks []Track
 	rules4, rules6        int64 // rules without a preference

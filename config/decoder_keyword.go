@@ -166,26 +166,6 @@ func (d *decoder) checkVersion(k *schema.Keyword, at Pos) {
 	}
 }
 
-// reportFeature reports a keyword that quorate does not support.
-func (d *decoder) reportFeature(k *schema.Keyword, at Pos) {
-	if f := k.Feature; f != nil && !f.Done {
-		d.unsupported(f, at, k.Name, "meaning in keepalived: "+lowerFirst(k.Meaning))
-	}
-}
-
-// need reports that kw uses an unsupported feature.
-func (d *decoder) need(name string, at Pos, kw, hint string) {
-	d.unsupported(schema.FeatureNamed(name), at, kw, hint)
-}
-
-func (d *decoder) unsupported(f *schema.Feature, at Pos, kw, hint string) {
-	if f.Never {
-		d.Warnf(at, "no-effect", kw, hint, "%s has no effect in quorate: %s", kw, f.Why)
-	} else {
-		d.Warnf(at, "no-effect-yet", kw, hint, "%s is accepted, but has no effect yet: %s", kw, f.Why)
-	}
-}
-
 func lowerFirst(s string) string {
 	if len(s) > 1 && s[1] >= 'A' && s[1] <= 'Z' {
 		return s // an abbreviation

@@ -95,14 +95,26 @@ The keyword tables have these other columns:
 | in 2.2.7 | Whether keepalived 2.2.7, the version in Debian 12, has the keyword. |
 `
 
+var lossWords = map[schema.Loss]string{schema.Harmless: "harmless", schema.Noticeable: "noticeable",
+	schema.Unsafe: "unsafe"}
+
+const lossLegend = `
+| loss | what can happen without the keyword |
+|---|---|
+| harmless | Clients, peers and other programs see no difference that matters. |
+| noticeable | A script or a monitoring tool may miss something, or timing may differ under load. |
+| unsafe | An election may end differently, or traffic may stop. A switch from keepalived is refused for such a file. |
+`
+
 func keywordsDocument() string {
 	var b strings.Builder
 	b.WriteString(keywordsIntro)
 	b.WriteString("\n# Unsupported features\n\nIf a keyword is unsupported, its status names one of these features in parentheses. " +
-		"All other features are supported.\n\n| feature | status | note |\n|---|---|---|\n")
+		"All other features are supported.\n" + lossLegend + "\n| feature | status | loss | note |\n|---|---|---|---|\n")
 	for _, f := range schema.Features {
 		if !f.Done {
-			fmt.Fprintf(&b, "| %s | %s | %s |\n", f.Name, featureStatus(f), cell(f.Why))
+			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", f.Name, featureStatus(f),
+				strings.TrimSuffix(lossWords[f.Loss]+" if "+f.When, " if "), cell(f.Why))
 		}
 	}
 	b.WriteString("\n# Keywords by block\n\nA heading in parentheses, such as `(route line)`, refers to the options of a single line.\n")
@@ -114,7 +126,7 @@ func keywordsDocument() string {
 			status := "same as block"
 			if k.Feature != nil {
 				if status = featureStatus(k.Feature); !k.Feature.Done {
-					status += " (" + k.Feature.Name + ")"
+					status += " (" + k.Feature.Name + "), " + lossWords[k.Feature.Loss]
 				}
 			}
 			in227, tier := k.In227, fmt.Sprint(k.Tier)

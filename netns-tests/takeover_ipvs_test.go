@@ -23,7 +23,6 @@ func TestIPVSBesideKeepalived(t *testing.T) {
 	}
 	t.Run("take over", takeOverServices)
 	t.Run("one namespace", balancersInOneNamespace)
-	t.Run("flush", flushesBesideKeepalived)
 }
 
 // balancedServer is a real_server block with both notify scripts.
@@ -244,9 +243,12 @@ func balancersInOneNamespace(t *testing.T) {
 	w.tableIs(5*time.Second, "d1")
 }
 
-// flushesBesideKeepalived: lvs_flush and lvs_flush_on_stop delete a foreign service at a start and a stop, as
+// TestFlushBesideKeepalived: lvs_flush and lvs_flush_on_stop delete a foreign service at a start and a stop, as
 // under keepalived, and at no other time.
-func flushesBesideKeepalived(t *testing.T) {
+func TestFlushBesideKeepalived(t *testing.T) {
+	if !inGuest(t) {
+		return
+	}
 	w := newWorld(t, "d1")
 	conf := func(weight int) string {
 		return fmt.Sprintf("global_defs {\n lvs_flush\n lvs_flush_on_stop\n}\nvirtual_server %s 80 {\n lb_algo rr\n"+

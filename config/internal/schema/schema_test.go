@@ -24,6 +24,12 @@ func TestTables(t *testing.T) {
 		if !f.Done && f.Why == "" {
 			t.Errorf("feature %s has no reason", f.Name)
 		}
+		if f.Done != (f.Loss == 0) {
+			t.Errorf("feature %s: a Loss must be recorded if, and only if, its keywords are ignored", f.Name)
+		}
+		if unsafe := f.Loss == Unsafe; unsafe != (f.When != "") || unsafe != (f.Remedy != "") {
+			t.Errorf("feature %s: When and Remedy belong to an Unsafe loss", f.Name)
+		}
 		if f.Done && f.Why != "" {
 			t.Errorf("feature %s is supported, so its text is never shown", f.Name)
 		}
