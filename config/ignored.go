@@ -3,6 +3,7 @@ package config
 import (
 	"slices"
 
+	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
 	"quorate/config/internal/schema"
 )
@@ -55,14 +56,15 @@ func (d *decoder) checkIgnored() {
 		w := l.warning()
 		if l.isUnsafe(d) {
 			w.Message += ". With this file, that can change an election or stop traffic"
-			w.Hint = l.feature.Remedy
+			w.Hint, w.Keepalived = l.feature.Remedy, diag.Obeys
 		}
 		d.Add(w)
 	}
 	for _, i := range d.cfg.Instances {
 		if !i.Interface.Set && len(i.UnicastPeers) > 0 {
 			d.Add(Diagnostic{Severity: Warning, Code: "no-effect-yet", Pos: i.Pos, Keyword: "interface",
-				Hint: `add "interface NAME" with the interface that leads to the peers`,
+				Keepalived: diag.Obeys, // 2.4 does
+				Hint:       `add "interface NAME" with the interface that leads to the peers`,
 				Message: "vrrp_instance " + i.Name + " has no interface, so it cannot take part in an election: " +
 					"quorate needs one for unicast too"})
 		}

@@ -49,6 +49,11 @@ func TestUnsafeLosses(t *testing.T) {
 				if ds.HasErrors() || at < 0 || (ds[at].Hint == f.Remedy) != unsafe {
 					t.Errorf("%s, unsafe: %v\n%s%s", f.Name, unsafe, text, ds.Text(nil))
 				}
+				// Under the name keepalived the file runs, but the steps of a migration refuse it.
+				c, ds := ParseAsKeepalived("k", Files{"k": text}, Options{})
+				if runs := !ds.HasErrors() || f.Name == "vrf"; !runs || (len(c.Dropped()) > 0) != unsafe {
+					t.Errorf("%s, unsafe: %v, dropped: %v\n%s%s", f.Name, unsafe, c.Dropped(), text, ds.Text(nil))
+				}
 			}
 		}
 	}

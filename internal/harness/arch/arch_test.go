@@ -77,7 +77,7 @@ var layer = map[string][]string{
 	"node/host/beside": {"config", "node/host/conffile", "node", "node/host/clock", "node/host/frame", "node/host/proc",
 		"internal/program/dropin", "ipvs", "node/host/rtnetlink", "vrrp"},
 	"node/host/bfd": {"node/host/supervisor", "bfd", "config", "node", "node/host/clock", "node/host/numbers", "vrrp"},
-	"node/host/keepalived": {"node/host/agentx", "node/host/clock", "ipvs", "node/host/rtnetlink", "node",
+	"node/host/keepalived": {"internal/program/dropin", "node/host/agentx", "node/host/clock", "ipvs", "node/host/rtnetlink", "node",
 		"config", "vrrp"},
 	"node/host/lookout":    {"node/host/internal/neigh", "node", "node/host/clock", "node/host/frame", "node/host/rtnetlink"},
 	"node/host/netns":      {"config", "ipvs", "ipvs/kernel", "node/host/rtnetlink"},

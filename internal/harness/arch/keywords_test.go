@@ -59,6 +59,7 @@ func TestSupportedKeywordsAreUsed(t *testing.T) {
 		keyword, carrier := unsupported[field], resolvedByParser[field]
 		switch {
 		case field == "Config.Settings" || strings.HasPrefix(field, "Setting."): // see TestSupportedKeywordsHaveRules
+		case field == "Global.JSONVersion": // its whole effect is the format of a dump
 		case keyword != "":
 			rows := regexp.MustCompile("(?m)^\\| `"+keyword+"` .*$").FindAllString(string(doc), -1)
 			if rows == nil || slices.ContainsFunc(rows, func(row string) bool { return !strings.Contains(row, "ignored") }) {
