@@ -68,7 +68,7 @@ func ownHostAdvert(a node.SendAdvert) node.OwnHostAdvert {
 	var advert vrrp.Advert
 	_ = advert.Decode(message(a.Packet), a.Packet.Src, a.Packet.Dst) // the model's adverts are valid
 	return node.OwnHostAdvert{Interface: a.Interface, VRID: advert.VRID, Priority: advert.Priority,
-		Interval: advert.Interval, VIPs: slices.Clone(advert.Addrs)}
+		Interval: advert.Interval, VIPs: slices.Clone(advert.Addrs), Packet: a.Packet, MAC: a.MAC}
 }
 
 func (h *sharedHost) Ready() (out []node.Action) {

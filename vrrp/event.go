@@ -65,7 +65,7 @@ type Startup struct {
 	// (the process was restarted), so carry on as MASTER instead of electing again.
 	Adopt bool
 	// Sequence is for Adopt with auth_type AH: no lower than the last sequence number this host
-	// sent, or the others refuse our adverts as replays.
+	// sent, or the others refuse our adverts as replays. An instance that has started takes only this field.
 	Sequence uint32
 	// Delay keeps the instance in Init, deaf and silent, for so long (vrrp_startup_delay). Adopt
 	// overrides it.

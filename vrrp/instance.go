@@ -266,6 +266,7 @@ func (i *Instance) Step(now time.Duration, ev Event) {
 
 func (i *Instance) startup(e Startup) {
 	if i.state != Init {
+		i.seq = max(i.seq, e.Sequence)
 		return
 	}
 	if e.Delay > 0 && !e.Adopt {

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,12 +39,12 @@ type Tap struct {
 
 type advertID struct {
 	vrid, priority uint8
-	ipv6           bool
+	to             netip.Addr // an advert for a dead unicast peer never leaves, and must not stand for another
 }
 
 const (
 	keep = 3 * time.Second // an advert that has not been seen by then was dropped on its way
-	most = 64              // the same of one kind: unicast peers
+	most = 64              // of one kind
 )
 
 func Open(name string, index int, out func(any)) (*Tap, error) {
@@ -104,7 +106,7 @@ func (t *Tap) Unsent(p vrrp.Packet) {
 func idOf(p vrrp.Packet) (id advertID, ok bool) {
 	vrid, _, ok := p.VRID()
 	priority, _ := p.Priority()
-	return advertID{vrid, priority, p.Src.Is6()}, ok
+	return advertID{vrid, priority, p.Dst.WithZone("")}, ok
 }
 
 // mine says whether an advert that leaves is one of this process, each of which counts once.
@@ -146,7 +148,7 @@ func (t *Tap) frame(f []byte) (ev node.OwnHostAdvert, ok bool) {
 	if len(f) < 14 {
 		return ev, false
 	}
-	p, ok := frame.Parse(f, f[12] == 0x86)
+	p, ok := frame.Parse(slices.Clone(f), f[12] == 0x86)
 	if !ok {
 		return ev, false
 	}
@@ -154,7 +156,8 @@ func (t *Tap) frame(f []byte) (ev node.OwnHostAdvert, ok bool) {
 	if !ok || t.mine(id) {
 		return ev, false
 	}
-	ev = node.OwnHostAdvert{Interface: t.name, VRID: id.vrid, IPv6: id.ipv6, Priority: id.priority}
+	ev = node.OwnHostAdvert{Interface: t.name, VRID: id.vrid, IPv6: p.Src.Is6(), Priority: id.priority,
+		Packet: p, MAC: [6]byte(f[6:])}
 	if p.Proto == vrrp.ProtocolAH {
 		ev.Sequence = binary.BigEndian.Uint32(p.Payload[8:]) // RFC 4302 2
 		p.Payload = p.Payload[vrrp.AHLen:]

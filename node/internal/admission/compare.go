@@ -35,7 +35,7 @@ func Compare(was, is *config.Config) (settle time.Duration, apart, moved bool) {
 		election = max(election, time.Duration(i.DownTimerAdverts.V+1)*i.AdvertInt.V)
 		at := Counterpart(i, is.Instances, was.Instances)
 		moved = moved || at < 0 && changedInterface(i, was, is)
-		if at < 0 || !reflect.DeepEqual(onWire(was.Instances[at], &was.Global), onWire(i, &is.Global)) {
+		if at < 0 || !reflect.DeepEqual(OnWire(was.Instances[at], &was.Global), OnWire(i, &is.Global)) {
 			apart = true
 		}
 	}
@@ -90,8 +90,8 @@ func results(is *config.Config, changes []diff.Change) (most time.Duration) {
 	return min(most, resultsMost)
 }
 
-// onWire returns the settings that the sender and the receiver of an advert must agree on.
-func onWire(i *config.Instance, g *config.Global) any {
+// OnWire returns the settings that the sender and the receiver of an advert must agree on.
+func OnWire(i *config.Instance, g *config.Global) any {
 	c := RouterConfig(i, g)
 	return []any{c.Version, c.VRID, c.AdvertInt, c.AuthType, c.AuthPass, c.HMAC, c.McastDst, c.Peers,
 		c.ChecksumMessageOnly, c.OldUnicast, Is6(i)}

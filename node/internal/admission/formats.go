@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"quorate/config"
+	"quorate/internal/rules/advertauth"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -50,7 +51,7 @@ func (g *Generations) Prune(members []event.Neighbour) (had bool) {
 func (g *Generations) Dialects(c *config.Instance, global *config.Global) (d vrrp.SetDialects) {
 	add := func(list *[]vrrp.Config, in *config.Config) {
 		at := Counterpart(c, g.Running.Instances, in.Instances)
-		if at < 0 || reflect.DeepEqual(onWire(in.Instances[at], &in.Global), onWire(c, global)) {
+		if at < 0 || reflect.DeepEqual(OnWire(in.Instances[at], &in.Global), OnWire(c, global)) {
 			return
 		}
 		other := RouterConfig(in.Instances[at], &in.Global)
@@ -64,13 +65,16 @@ func (g *Generations) Dialects(c *config.Instance, global *config.Global) (d vrr
 	if g.Staged != nil {
 		add(&d.Next, g.Staged)
 	}
-	// Before 2.3.0, keepalived takes "vrrp_strict off" for on, and then ignores the authentication block.
-	ambiguous := global.VRRPStrict.Set && !global.VRRPStrict.V && !c.Strict.Set && len(c.UnicastPeers) == 0
-	if own := RouterConfig(c, global); g.Running.AsKeepalived() && ambiguous && own.AuthType != vrrp.AuthNone {
+	if own := RouterConfig(c, global); g.MayLackAuthentication(c, global) {
 		own.AuthType, own.AuthPass = vrrp.AuthNone, ""
 		d.Former = append(d.Former, own)
 	}
 	return d
+}
+
+// MayLackAuthentication reports whether an instance also speaks without its authentication block.
+func (g *Generations) MayLackAuthentication(c *config.Instance, global *config.Global) bool {
+	return g.Running.AsKeepalived() && advertauth.DependsOnVersion(c, global)
 }
 
 // Formats are the adverts that one instance accepts besides those of its own configuration.

@@ -40,7 +40,7 @@ func (e *Elector) configure(c event.Configure) {
 		i.remove(e)
 	}
 	e.fenceChanged()
-	e.configureVMACs(vmacs)
+	e.configureVMACs(e.withKeepalivedsVMACs(vmacs))
 	e.configureSyncDaemons(c.Config)
 	e.configureLinks(c.Config)
 	e.applyOverrides()
@@ -60,7 +60,7 @@ func (e *Elector) configureInstances(c *config.Config, names map[*config.Instanc
 	kept := map[*instance]*config.Instance{}
 	for _, ci := range c.Instances {
 		i := e.predecessor(ci, c, clustered)
-		if i != nil && kept[i] == nil && i.names.equal(names[ci]) {
+		if i != nil && kept[i] == nil && i.names.equal(names[ci]) && !i.mustJoinAgain(e, ci, &c.Global) {
 			kept[i] = ci
 			if was := i.cfg.Name; was != ci.Name {
 				e.report(event.Entry{Event: event.EventConfigRenamed, Instance: ci.Name,

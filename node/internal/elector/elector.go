@@ -487,6 +487,9 @@ func (i *instance) updateDue(e *Elector) {
 	if i.start.joinBy > i.ticked && !i.started {
 		due = min(due, i.start.joinBy)
 	}
+	if i.follow.differs != "" && i.follow.until > i.ticked {
+		due = min(due, i.follow.until)
+	}
 	if i.start.listening {
 		due = min(due, i.start.listenUntil)
 	}

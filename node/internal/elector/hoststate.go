@@ -19,6 +19,7 @@ type hostState struct {
 	static       netstate.Owner  // static_ipaddress, static_routes and static_rules
 	left         []event.Held    // of removed instances, kept for another VRRP daemon
 	vmacs        []event.VMAC
+	ownVMACs     []event.VMAC // without those that stay only for a keepalived
 	refused      []netip.Addr // the last Refuse
 	refusedSent  bool
 	suspended    string // see event.Suspended

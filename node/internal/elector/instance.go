@@ -48,6 +48,7 @@ type instance struct {
 
 	listensSince time.Duration // when it last left INIT or FAULT
 	other        otherOwner
+	follow       following
 	// continued: a keepalived on this host carries on with the instance. It has run its own scripts,
 	// and a stop script here would undo their work.
 	continued bool
@@ -168,13 +169,13 @@ func (i *instance) evaluate(e *Elector) {
 		return
 	}
 	adopt, successor := adoption == adoptNow, !i.started && e.now < i.start.inheritUntil
-	joining, joinsMaster := !i.started && !adopt && i.runByKeepalived(e), false
+	joining := !i.started && !adopt && i.runByKeepalived(e)
 	if joining {
-		state := i.keepalivedState(e)
-		if state == keepalivedUnknown {
+		if i.follow.on, successor = true, false; i.awaitsAdvert(e) {
 			return
 		}
-		joinsMaster = state == keepalivedMaster
+	} else if !i.started {
+		i.follow.on = false
 	}
 	i.own.tracks, i.own.groupTracks = i.tracks(e), i.groupTracks(e)
 	wasUnconfirmed := i.own.unconfirmed
@@ -201,7 +202,9 @@ func (i *instance) evaluate(e *Elector) {
 		i.updateSettings(e)
 		i.step(e, vrrp.SetSource{Addr: src})
 	}
-	faults := append(i.currentFaults(e), sum.Faults...)
+	i.updateFollowing(e, sum.Priority)
+	joinsMaster := joining && i.follow.mayOwn
+	faults := slices.Concat(i.currentFaults(e), sum.Faults, i.keepalivedFaults(e))
 	if successor && len(faults) > 0 {
 		return // its virtual interface may not exist yet
 	}
@@ -213,7 +216,7 @@ func (i *instance) evaluate(e *Elector) {
 		i.own.next = d.Override
 		i.step(e, vrrp.SetPriority{Priority: sum.Priority, Detail: sum.Detail})
 	}
-	if i.started && i.own.unconfirmed != wasUnconfirmed {
+	if i.started && (i.own.unconfirmed != wasUnconfirmed || i.follow.on) {
 		i.react(e, nil)
 	}
 	if i.started && i.m.State() == vrrp.Init && i.startDelay(e) == 0 { // a reload has removed the delay
@@ -227,7 +230,7 @@ func (i *instance) evaluate(e *Elector) {
 		start.Faulty, start.Forbidden = len(i.faults) > 0, i.m.Limits().Forbid != ""
 		start.GroupMaster = i.group != nil && i.group.othersMaster(i)
 		i.start.adopting = start.Resumes()
-		joins := start.Joins()
+		joins := start.Joins() && !joining
 		if joins {
 			i.own.lease.grace = e.now + leaseGrace
 		}
@@ -366,7 +369,7 @@ func (i *instance) tick(e *Elector, due time.Duration, advertsRead bool) {
 	i.runAudit(e)
 	i.sweep(e)
 	i.reclaim(e)
-	if !i.started {
+	if !i.started || i.follow.on {
 		i.evaluate(e)
 	}
 	i.peers.Expire(e.now, due)
@@ -383,6 +386,9 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		if prio, ok := a.Packet.Priority(); ok && prio == vrrp.PriorityStop &&
 			(i.start.succeeded || i.otherIsMaster(e)) {
 			return // another daemon or instance continues to advertise from this address
+		}
+		if i.withholdsAdvert(e, a.Packet) {
+			return
 		}
 		e.leaseFence.stale = e.leaseFence.stale || i.fence.armed
 		i.sentAdvert(e)

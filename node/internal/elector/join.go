@@ -14,9 +14,11 @@ import (
 // state, and leaves all notifications to keepalived. If the two disagree when keepalived ends, the instance
 // notifies its own state then, so a wrong guess about keepalived cannot hide a takeover for good.
 
-// runByKeepalived reports whether a keepalived on this host runs the instance's virtual router.
+// runByKeepalived reports whether a keepalived on this host runs the instance's virtual router, or has one of its
+// VIPs.
 func (i *instance) runByKeepalived(e *Elector) bool {
-	return e.otherDaemon.name != "" && e.otherDaemon.routers[i.key()]
+	shared := func(v config.Address) bool { return e.otherDaemon.vips[i.cfg.Scoped(v)] }
+	return e.otherDaemon.name != "" && (e.otherDaemon.routers[i.key()] || slices.ContainsFunc(i.all, shared))
 }
 
 // standsByWithKeepalived reports whether the instance is not MASTER, and a keepalived goes on with it after
@@ -51,39 +53,49 @@ func (e *Elector) notifyAfterKeepalived() {
 }
 
 func (e *Elector) setKeepalivedRouters(list []*config.Instance) {
-	e.otherDaemon.routers = map[vridKey]bool{}
+	d := &e.otherDaemon
+	d.routers, d.vips = map[vridKey]bool{}, map[config.ScopedAddr]bool{}
+	d.vmacs = VirtualInterfaces(&config.Config{Instances: list})
 	for _, c := range list {
-		e.otherDaemon.routers[vridKey{c.Interface.V, uint8(c.VRID.V), admission.Is6(c)}] = true
+		d.routers[vridKey{c.Interface.V, uint8(c.VRID.V), admission.Is6(c)}] = true
+		for _, v := range c.Addresses() {
+			d.vips[c.Scoped(v)] = true
+		}
+	}
+	e.releaseFollowers()
+}
+
+// releaseFollowers lets the instances that keepalived no longer runs take part in their elections.
+func (e *Elector) releaseFollowers() {
+	for _, i := range e.instances {
+		if i.follow.on && !i.runByKeepalived(e) {
+			i.follow = following{}
+			i.evaluate(e)
+			i.react(e, nil)
+		}
 	}
 }
 
-// keepalivedState is what a joining instance knows of keepalived.
-type keepalivedState uint8
-
-const (
-	keepalivedUnknown keepalivedState = iota // its next advert is awaited
-	keepalivedMaster
-	keepalivedStandby // BACKUP or FAULT
-)
-
-// keepalivedState tells the state from the VIPs on the host. Without a VIP of its own, the instance waits for an
-// advert. So does one with auth_type AH, which must continue keepalived's sequence numbers.
-func (i *instance) keepalivedState(e *Elector) keepalivedState {
-	telling := slices.DeleteFunc(slices.Clone(i.all), func(v config.Address) bool {
-		return e.index.common[v.Prefix.Addr()]
-	})
-	holds := slices.ContainsFunc(telling, func(v config.Address) bool { return e.links[i.dev(v)].has(v.Prefix.Addr()) })
-	switch {
-	case i.otherIsMaster(e), holds && !i.socket().AH:
-		return keepalivedMaster
-	case len(telling) > 0 && !holds:
-		return keepalivedStandby
-	case i.start.joinBy == 0:
+// awaitsAdvert reports whether a joining instance has yet to learn keepalived's state. If keepalived lacks the VIPs, it
+// is not MASTER. Otherwise its next advert shows that, and how the two compare.
+func (i *instance) awaitsAdvert(e *Elector) bool {
+	if i.otherIsMaster(e) || len(i.tellingVIPs(e)) > 0 && !i.holdsTellingVIP(e) {
+		return false
+	}
+	if i.start.joinBy == 0 {
 		i.start.joinBy = e.now + i.cfg.AdvertInt.V*3/2
 		i.updateDue(e)
 	}
-	if e.now < i.start.joinBy {
-		return keepalivedUnknown
-	}
-	return keepalivedStandby
+	return e.now < i.start.joinBy
+}
+
+// tellingVIPs returns the VIPs that no other instance has.
+func (i *instance) tellingVIPs(e *Elector) []config.Address {
+	return slices.DeleteFunc(slices.Clone(i.all), func(v config.Address) bool { return e.index.common[v.Prefix.Addr()] })
+}
+
+func (i *instance) holdsTellingVIP(e *Elector) bool {
+	return slices.ContainsFunc(i.tellingVIPs(e), func(v config.Address) bool {
+		return e.links[i.dev(v)].has(v.Prefix.Addr())
+	})
 }

@@ -26,7 +26,10 @@ type otherDaemon struct {
 	name  string // empty if there is none
 	since time.Duration
 
-	routers map[vridKey]bool // those that a keepalived runs
+	// In the files of the keepaliveds among them:
+	routers map[vridKey]bool
+	vips    map[config.ScopedAddr]bool
+	vmacs   []event.VMAC
 }
 
 // BesideGrace returns how long another daemon counts as master after its last advert: about as long as a
@@ -57,7 +60,9 @@ func (e *Elector) setOtherDaemon(with string) {
 	}
 	e.leave()
 	if len(e.otherDaemon.routers) > 0 { // an instance may have waited for keepalived's advert
-		e.otherDaemon.routers = nil
+		e.otherDaemon = otherDaemon{}
+		e.configureVMACs(e.host.ownVMACs)
+		e.releaseFollowers()
 		e.evaluate()
 	}
 }
@@ -100,6 +105,9 @@ func (i *instance) owner() netip.Addr {
 // so a master must advertise before the backups' skew time ends.
 func (e *Elector) ownHostAdvert(ev event.OwnHostAdvert) {
 	i := e.index.byVRID[vridKey{ev.Interface, ev.VRID, ev.IPv6}]
+	if i == nil && ev.Priority > 0 {
+		i = e.followerOf(ev)
+	}
 	if i == nil || e.otherDaemon.name == "" {
 		return
 	}
@@ -107,13 +115,20 @@ func (e *Elector) ownHostAdvert(ev event.OwnHostAdvert) {
 		i.other = otherOwner{until: e.now + BesideGrace(max(ev.Interval, i.cfg.AdvertInt.V)), heard: true,
 			vips: slices.Clone(ev.VIPs)}
 		if !i.started && i.runByKeepalived(e) {
-			i.start.sequence = ev.Sequence
+			i.start.sequence, i.follow.on = ev.Sequence, true
+		}
+		if i.followsKeepalived(e) && i.linksKnown(e) {
+			i.compareAdvert(e, ev)
 			i.evaluate(e)
 		}
 		i.updateDue(e)
 		return
 	}
 	i.other = otherOwner{}
+	if i.followsKeepalived(e) {
+		i.follow.differs, i.follow.priority, i.follow.resigned = "", 0, true
+		i.evaluate(e)
+	}
 	i.step(e, vrrp.Reassert{})
 	i.reclaim(e)
 	i.updateDue(e)
@@ -197,11 +212,17 @@ func (e *Elector) coexistence() event.Condition {
 			owns = append(owns, i.cfg.Name)
 		}
 	}
+	differing := slices.IndexFunc(e.instances, func(i *instance) bool { return i.follow.differs != "" })
 	switch {
 	case e.idle:
 		c.Text = e.otherDaemon.name + " runs VRRP on this host. Keep it running, because clusterd has no " +
 			"configuration yet and cannot take over the VIPs"
 		c.Case, c.Todo = event.CaseKeep, "run clusterctl push keepalived.conf, then check clusterctl status for the next step"
+	case differing >= 0:
+		i := e.instances[differing]
+		c.Text = fmt.Sprintf("%s owns %s on this host, and its adverts differ from clusterd's in %s, so clusterd "+
+			"stays out of the election", e.otherDaemon.name, i.cfg.Name, i.follow.differs)
+		c.Case, c.Todo = event.CaseKeep, "keep keepalived running, and give clusterd the settings that keepalived runs"
 	case len(owns) > 0:
 		c.Text = fmt.Sprintf(
 			"%s also runs VRRP on this host and owns %s; the two daemons do not receive each other's adverts",

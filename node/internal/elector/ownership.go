@@ -100,6 +100,7 @@ func (i *instance) input(e *Elector) policy.Input {
 		Passed:      i.own.passed,
 		GroupTracks: i.own.groupTracks,
 		Unconfirmed: i.own.unconfirmed,
+		Keepalived:  i.awaitsKeepalived(e),
 	}
 }
 

@@ -59,6 +59,9 @@ type OwnHostAdvert struct {
 	Interval  time.Duration
 	VIPs      []netip.Addr // nil if unknown
 	Sequence  uint32       // with auth_type AH
+	// Packet and its source MAC address are compared with this daemon's adverts, unless they are zero.
+	Packet vrrp.Packet
+	MAC    [6]byte
 }
 
 func (RefreshHeard) action() {}

@@ -18,6 +18,8 @@ type Input struct {
 	Contest  Contest
 	Lease    Lease
 	Tracks   []vrrp.Tracked
+	// Keepalived says why a keepalived on this host keeps the instance from becoming MASTER, or is empty.
+	Keepalived string
 	// GroupTracks are the Tracks of its whole sync group. They matter only with an override.
 	GroupTracks []vrrp.Tracked
 	Boost       uint8 // the priority of a recent fast takeover; 0 if there was none

@@ -26,6 +26,9 @@ func Decide(in *Input) Decision {
 		limits.NoPreempt = in.noPreempt()
 		d.Override = in.override()
 	}
+	if in.Keepalived != "" {
+		limits.Forbid = in.Keepalived
+	}
 	drained := d.Override != nil && d.Override.Drains()
 	if drained {
 		limits.Resign = d.Override.String()

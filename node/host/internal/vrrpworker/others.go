@@ -30,6 +30,15 @@ func (w *worker) tellOthers(step func(node.Event), c *config.Config) {
 	step(runs)
 }
 
+// rereadKeepalived reads keepalived's file again while a backup has no owner and leaves the takeover to keepalived,
+// which may have lost the instance in a reload.
+func (w *worker) rereadKeepalived() {
+	deserted := func(i node.InstanceStatus) bool { return i.State == "BACKUP" && !i.Master.IsValid() && i.Beside == "" }
+	if w.others != "" && slices.ContainsFunc(w.machine.Status(), deserted) {
+		w.tellOthers(w.loop.Step, w.loop.Current())
+	}
+}
+
 // finishJoining makes this daemon notify once its instances have started in the states of the member that it
 // replaces. That member has left the notifications to it.
 func (w *worker) finishJoining() {

@@ -359,6 +359,7 @@ func (w *worker) Housekeep() {
 	w.syncWallClock(w.loop.Step)
 	w.syncSuspended(w.loop.Step)
 	nowait.Signal(w.lookForOthers)
+	w.rereadKeepalived()
 	w.install.CheckFirewall()
 	w.fence.Settle()
 	w.peers.requestLeases()
