@@ -80,7 +80,7 @@ var seconds = map[string]time.Duration{
 	"TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,
 	"TestManualWithIPVS/docs-load-balancing.md-dr": 45, "TestManualWithIPVS/docs-load-balancing.md-sync": 40,
 	"TestDifferentialOnIPVS/ipvs/power-loss/450ms": 40, "TestConnectionsSurvive": 35,
-	"TestSourceNAT": 50, "TestReloadOnMembers": 50,
+	"TestSourceNAT": 50, "TestReloadOnMembers": 50, "TestTakeOverCompares/bookworm/package": 45,
 	// It takes 50 s, but counts lost connections, and should start after the labs in namespaces.
 	"TestPlannedMoves": 26,
 }

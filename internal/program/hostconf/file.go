@@ -61,7 +61,12 @@ func (l ignoredLine) isIn(text string) bool { return strings.Contains(text, l.te
 // Load reads a configuration. root is the directory under which its paths are found, or "". The diagnostics refer
 // to Text, unless that is empty.
 func Load(root, path, configID string) (File, config.Diagnostics) {
-	src := &stamper{root: root, stamp: Stamp{Files: map[string]FileStamp{}}}
+	return LoadWith(conffile.Source{}, root, path, configID)
+}
+
+// LoadWith is Load with the environment of another process.
+func LoadWith(env config.Environment, root, path, configID string) (File, config.Diagnostics) {
+	src := &stamper{Environment: env, root: root, stamp: Stamp{Files: map[string]FileStamp{}}}
 	text, found := config.Merge(Main, []string{configID}, map[string]string{configID: path},
 		func(string) config.Source { return src })
 	f := File{Path: path, ConfigID: configID, Text: text, Stamp: src.stamp, root: root}
@@ -124,6 +129,7 @@ func isRegular(path string) bool {
 
 // stamper is a config.Source that stamps what it reads.
 type stamper struct {
+	config.Environment
 	root  string
 	stamp Stamp
 }
@@ -147,8 +153,6 @@ func (s *stamper) Glob(pattern string) ([]string, error) {
 	}
 	return paths, err
 }
-
-func (s *stamper) Env(name string) (string, bool) { return conffile.Source{}.Env(name) }
 
 // Stored makes a lone CR white space, as in keepalived.
 func (s *stamper) Stored() {}

@@ -23,7 +23,7 @@ func Config(k proc.Keepalived, opt config.Options) *config.Config {
 
 func read(k proc.Keepalived, opt config.Options) (c *config.Config, valid bool) {
 	opt.ConfigID = k.ConfigID
-	c, found := config.ParseAsKeepalived(k.File, rooted(k.Root()), opt)
+	c, found := config.ParseAsKeepalived(k.File, rooted{k.Root(), k}, opt)
 	if c == nil {
 		return &config.Config{}, false
 	}
@@ -102,17 +102,20 @@ func HasSibling() bool {
 	})
 }
 
-// rooted reads files below the root directory of another process.
-type rooted string
+// rooted reads files below the root directory of another process, and has its environment.
+type rooted struct {
+	root string
+	config.Environment
+}
 
 func (r rooted) ReadFile(name string) ([]byte, error) {
-	return conffile.Source{}.ReadFile(string(r) + name)
+	return conffile.Source{}.ReadFile(r.root + name)
 }
 
 func (r rooted) Glob(pattern string) ([]string, error) {
-	names, err := conffile.Source{}.Glob(string(r) + pattern)
+	names, err := conffile.Source{}.Glob(r.root + pattern)
 	for k := range names {
-		names[k] = strings.TrimPrefix(names[k], string(r))
+		names[k] = strings.TrimPrefix(names[k], r.root)
 	}
 	return names, err
 }

@@ -139,12 +139,24 @@ func Args(pid int) []string { return nulSeparated(procPath(pid, "cmdline")) }
 
 // Getenv returns a variable of the environment with which a process was started.
 func Getenv(pid int, name string) string {
-	for _, v := range nulSeparated(procPath(pid, "environ")) {
+	value, _ := Keepalived{PID: pid}.Env(name)
+	return value
+}
+
+// Env returns a variable of the environment with which the daemon was started, for ${_ENV NAME} in its file.
+func (k Keepalived) Env(name string) (value string, ok bool) {
+	for _, v := range nulSeparated(procPath(k.PID, "environ")) {
 		if value, is := strings.CutPrefix(v, name+"="); is {
-			return value
+			return value, true
 		}
 	}
-	return ""
+	return "", false
+}
+
+// RunsVRRP reports whether a worker of the daemon has a VRRP socket.
+func (k Keepalived) RunsVRRP() bool {
+	sockets := vrrpSockets()
+	return slices.ContainsFunc(k.Children, func(pid int) bool { return holdsAny(strconv.Itoa(pid), sockets) })
 }
 
 // Balances reports whether the daemon has a checker process.

@@ -74,7 +74,7 @@ func planAdoption(ctx context.Context, c *cli.Session, name string, unrestricted
 	a := &adoption{c: c, name: name, keepalived: k}
 	a.record.WillFollow = slices.ContainsFunc(dropin.List(dropin.RunRoot), func(n dropin.Note) bool { return n.PID == k.PID })
 	root := takeovercmd.ContainerRoot(k)
-	a.file, err = reloadcmd.Load(c, root, k.File, k.ConfigID, keepalivedRuns+". Correct "+k.File+" and reload "+
+	a.file, err = reloadcmd.Load(c, k, root, k.File, k.ConfigID, keepalivedRuns+". Correct "+k.File+" and reload "+
 		"keepalived, or merge the files with clusterctl import and push the result. Then repeat this command")
 	if err == nil {
 		a.routers, err = takeovercmd.Verify(ctx, k)

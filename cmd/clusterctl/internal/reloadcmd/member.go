@@ -20,6 +20,7 @@ import (
 	"quorate/config"
 	"quorate/internal/base/pulse"
 	"quorate/internal/program/hostconf"
+	"quorate/node/host/conffile"
 	"quorate/node/host/generations"
 	"quorate/node/host/statedir"
 )
@@ -101,7 +102,8 @@ func failure(err error) string {
 }
 
 func (m *member) apply(ctx context.Context, path string) (res result, err error) {
-	if m.file, err = Load(m.c, "", path, m.record.ConfigID, keepsRunning+". Correct "+path+", and reload again"); err != nil {
+	hint := keepsRunning + ". Correct " + path + ", and reload again"
+	if m.file, err = Load(m.c, conffile.Source{}, "", path, m.record.ConfigID, hint); err != nil {
 		return res, err
 	}
 	if m.record.Applied == "" && !m.force {
@@ -134,8 +136,8 @@ func (m *member) apply(ctx context.Context, path string) (res result, err error)
 }
 
 // Load reads a host's configuration, and refuses one that has errors or no statement. hint says what to do then.
-func Load(c *cli.Session, root, path, configID, hint string) (hostconf.File, error) {
-	f, found := hostconf.Load(root, path, configID)
+func Load(c *cli.Session, env config.Environment, root, path, configID, hint string) (hostconf.File, error) {
+	f, found := hostconf.LoadWith(env, root, path, configID)
 	if found.HasErrors() {
 		found, files := f.Locate(found, config.Files{hostconf.Main: f.Text})
 		return f, input.Invalid(c, found, files, hint)

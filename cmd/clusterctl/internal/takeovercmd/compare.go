@@ -1,10 +1,10 @@
 package takeovercmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -15,67 +15,110 @@ import (
 
 var errNoConfiguration = errors.New("clusterd runs no configuration yet")
 
-// differences explains what clusterd would not continue if keepalived ended now. ofServices is the result
-// of serviceDifferences.
-func differences(theirs []instance, ofServices []string, own *api.NodeStatus) error {
-	var found []string
-	for _, k := range theirs {
-		at := slices.IndexFunc(own.Instances, k.is)
-		if at < 0 {
-			found = append(found, fmt.Sprintf("clusterd has no instance %s (VRID %d on %s)", k.name, k.vrid, k.iface))
-			continue
-		}
-		i := own.Instances[at]
-		if i.State != k.state {
-			found = append(found, fmt.Sprintf("%s is %s in keepalived, but %s in clusterd (%s)", k.name, k.state,
-				i.State, strings.TrimSuffix(i.Reason+": "+i.Detail, ": ")))
-		} else if i.State == "BACKUP" && !i.Master.IsValid() { // it starts as BACKUP whatever it hears
-			found = append(found, fmt.Sprintf("clusterd has accepted no advert from the owner of %s%s", k.name, rejections(i)))
-		}
-		for _, vip := range k.vips {
-			if !hasVIP(i, vip) {
-				found = append(found, fmt.Sprintf("clusterd's instance %s lacks the VIP %s", i.Name, vip))
-			}
+// compare explains what one daemon would not continue if the other ended now, and returns clusterd's status.
+// file is keepalived's.
+func (h *handover) compare(ctx context.Context, file *config.Config) (*api.NodeStatus, error) {
+	own, err := h.client.Node(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(own.Instances) == 0 && own.Counts.All == 0 {
+		return nil, errNoConfiguration
+	}
+	var instances []*instance
+	if len(file.Instances) > 0 || len(file.VirtualServers) == 0 || h.keepalived.RunsVRRP() { // else there is no dump
+		if instances, err = h.running(ctx); err != nil {
+			return nil, err
 		}
 	}
-	if found = append(found, ofServices...); len(found) == 0 {
-		return nil
+	if own, err = h.client.Node(ctx); err != nil {
+		return nil, err
 	}
-	const shown = 5
-	if more := len(found) - shown; more > 0 {
-		found = append(found[:shown], fmt.Sprintf("and %d more", more))
+	pairs, err := h.compareSettings(ctx, instances, file, own)
+	if err != nil {
+		return nil, err
 	}
-	return errors.New(strings.Join(found, "; "))
+	found := h.stateDifferences(pairs, own)
+	if len(file.VirtualServers) > 0 && h.keepalived.Balances() { // not with -P
+		services, err := ownServices(ctx, h.client)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, serviceDifferences(file, services)...)
+	}
+	if len(found) > 0 {
+		return nil, errors.New(abridged(found))
+	}
+	return own, nil
 }
 
-// lacking explains what keepalived would not continue if clusterd ended now, apart from differences.
-func lacking(theirs []instance, own *api.NodeStatus) error {
-	if len(own.Instances) > 0 && !seesOtherDaemon(own) { // it would take the VIPs with it
-		return errors.New("clusterd has not noticed keepalived")
+func (h *handover) compareSettings(ctx context.Context, theirs []*instance, file *config.Config,
+	own *api.NodeStatus) ([]pair, error) {
+	cfg, err := h.ownConfig(own)
+	if err != nil {
+		return nil, err
 	}
-	for _, i := range own.Instances {
-		at := slices.IndexFunc(theirs, func(k instance) bool { return k.is(i) })
+	_, standsIn := noteOf(h.clusterd())
+	_, replacesStandIn := noteOf(h.keepalived.PID)
+	c := comparison{theirs: theirs, own: routersOf(cfg), ownName: "clusterd", global: &cfg.Global,
+		file: routersOf(withKeys(file, h.keepalived.Root())), speaksBoth: standsIn,
+		// A returning keepalived has just read a file that was made from cfg.
+		skipWire: h.secretsAgree || h.returns || replacesStandIn}
+	for _, r := range c.own {
+		if i, runs := statusOf(own, r); runs && i.Source.IsValid() {
+			r.source = i.Source
+		}
+	}
+	if !h.returns { // such an instance is in its election already, whatever becomes of this keepalived
+		c.unrelated = func(r *router) bool { return counterpart(r, c.file) == nil }
+	}
+	pairs, err := c.run(ctx)
+	h.secretsAgree = err == nil
+	return pairs, err
+}
+
+func statusOf(own *api.NodeStatus, r *router) (i node.InstanceStatus, runs bool) {
+	at := slices.IndexFunc(own.Instances, func(i node.InstanceStatus) bool { return i.Name == r.name })
+	if at < 0 {
+		return i, false
+	}
+	return own.Instances[at], true
+}
+
+// stateDifferences lists the differences that may end by themselves.
+func (h *handover) stateDifferences(pairs []pair, own *api.NodeStatus) (found []string) {
+	if h.returns && len(own.Instances) > 0 && !seesOtherDaemon(own) { // it would take the VIPs with it
+		return []string{"clusterd has not noticed keepalived"}
+	}
+	for _, p := range pairs {
+		k := p.theirs
+		i, runs := statusOf(own, p.own)
+		// A drain or failover is meant to change the priority.
+		hasOtherPriority := k.priority != 0 && k.priority != i.Priority && i.Order == nil
 		switch {
-		case at < 0:
-			return fmt.Errorf("keepalived has no instance %s", i.Name)
-		case theirs[at].state == "BACKUP" && i.State == "BACKUP" && !theirs[at].master.IsValid():
-			return fmt.Errorf("keepalived has accepted no advert from the owner of %s", i.Name)
+		case !runs:
+			found = append(found, "clusterd has not started "+p.own.name)
+		case hasOtherPriority && k.state != "FAULT" && i.State != "INIT" && !h.returns:
+			found = append(found, fmt.Sprintf("%s has the effective priority %d in keepalived, but %d in clusterd%s",
+				k.name, k.priority, i.Priority, inBrackets(i.Lowered)))
+		case i.State != k.state:
+			found = append(found, fmt.Sprintf("%s is %s in keepalived, but %s in clusterd%s", k.name, k.state, i.State,
+				inBrackets(strings.TrimSuffix(i.Reason+": "+i.Detail, ": "))))
+		case i.State == "BACKUP" && !i.Master.IsValid(): // it starts as BACKUP whatever it hears
+			found = append(found, fmt.Sprintf("clusterd has accepted no advert from the owner of %s%s",
+				k.name, rejections(i)))
+		case i.State == "BACKUP" && h.returns && !k.master.IsValid():
+			found = append(found, "keepalived has accepted no advert from the owner of "+i.Name)
 		}
 	}
-	return nil
+	return found
 }
 
-// checkAuthentication fails if keepalived ignores the instance's authentication block. On the owner, no advert
-// arrives that would show this.
-func (k instance) checkAuthentication(theirs *config.Config) error {
-	if !k.unauthenticated || !slices.ContainsFunc(theirs.Instances, func(c *config.Instance) bool {
-		return c.Name == k.name && c.AuthType.V != "" && c.Version.V == 2
-	}) {
-		return nil
+func inBrackets(text string) string {
+	if text == "" {
+		return ""
 	}
-	return fmt.Errorf("keepalived runs %s without the authentication of its file, so the other routers would reject "+
-		"clusterd's adverts. Before 2.3.0, keepalived takes \"vrrp_strict off\" for on. On each router, delete that line "+
-		"and the authentication block, and reload keepalived", k.name)
+	return " (" + text + ")"
 }
 
 // rejections names the reasons for which an instance has rejected adverts.
@@ -86,17 +129,11 @@ func rejections(i node.InstanceStatus) string {
 	return " (it rejects adverts for: " + strings.Join(slices.Sorted(maps.Keys(i.Rejected)), ", ") + ")"
 }
 
-// is reports whether clusterd's instance is the same virtual router. It may have another name.
-func (k instance) is(i node.InstanceStatus) bool {
-	return i.VRID == k.vrid && (i.Name == k.name ||
-		slices.ContainsFunc(k.vips, func(vip netip.Addr) bool { return hasVIP(i, vip) }) ||
-		len(k.vips)+len(i.VIPs) == 0 && i.Interface == k.iface)
-}
-
-func hasVIP(i node.InstanceStatus, vip netip.Addr) bool {
-	return slices.ContainsFunc(slices.Concat(i.VIPs, i.Excluded), func(v string) bool { return leadingAddr(v) == vip })
-}
-
 func seesOtherDaemon(own *api.NodeStatus) bool {
 	return slices.ContainsFunc(own.Conditions, func(c node.Condition) bool { return c.Kind == node.EventVRRPOtherDaemon })
+}
+
+// isLasting reports whether err is a difference that waiting does not end.
+func isLasting(err error) bool {
+	return errors.As(err, new(*mismatch)) || errors.As(err, new(*strictOffError))
 }

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -18,17 +17,30 @@ import (
 	"quorate/node/host/proc"
 )
 
-// instance is a vrrp_instance in keepalived.data.
-type instance struct {
-	name, state, iface string
-	vrid               int
-	vips               []netip.Addr
-	master             netip.Addr // that a backup has heard
-	unauthenticated    bool
+// running returns the instances that keepalived runs. The dump of a clusterd under that name has few
+// settings, but that daemon keeps the files that it has loaded.
+func (h *handover) running(ctx context.Context) ([]*instance, error) {
+	list, err := h.dump(ctx)
+	if _, standsIn := noteOf(h.keepalived.PID); err != nil || !standsIn {
+		return list, err
+	}
+	cfg, err := standInConfig(h.keepalived.PID)
+	if err != nil {
+		return nil, err
+	}
+	loaded := routersOf(cfg)
+	for _, i := range list {
+		at := slices.IndexFunc(loaded, func(r *router) bool { return r.name == i.name })
+		if at < 0 {
+			return nil, fmt.Errorf("keepalived is still reloading %s", i.name)
+		}
+		loaded[at].source, i.router = i.source, loaded[at]
+	}
+	return list, nil
 }
 
 // dump has keepalived write keepalived.data, and returns its instances.
-func (h *handover) dump(ctx context.Context) ([]instance, error) {
+func (h *handover) dump(ctx context.Context) ([]*instance, error) {
 	k := h.keepalived
 	dir := cmp.Or(proc.Getenv(k.PID, "TMPDIR"), "/tmp")
 	patterns := []string{filepath.Join(dir, "keepalived*.data")}
@@ -57,9 +69,10 @@ func (h *handover) dump(ctx context.Context) ([]instance, error) {
 		filepath.Join(dir, "keepalived.data"))
 }
 
-// dumpName returns the path that state_dump_file gives, or "". It may name a directory, a file in dir, or both.
+// dumpName returns the path that state_dump_file gives, or "". It may name a directory, a file in dir, or
+// both.
 func dumpName(k proc.Keepalived, dir string) string {
-	f, _ := hostconf.Load(k.Root(), k.File, k.ConfigID)
+	f, _ := hostconf.LoadWith(k, k.Root(), k.File, k.ConfigID)
 	for line := range strings.Lines(f.Text) {
 		if words := strings.Fields(line); len(words) > 1 && words[0] == "state_dump_file" {
 			name := strings.Trim(words[1], `"`)
@@ -75,8 +88,8 @@ func dumpName(k proc.Keepalived, dir string) string {
 	return ""
 }
 
-// dumpFiles returns the modification times of the files below root that match a pattern. A dump's name may include
-// the namespace and instance. Anybody can write to /tmp, so only root's files count.
+// dumpFiles returns the modification times of the files below root that match a pattern. A dump's name may
+// include the namespace and instance. Anybody can write to /tmp, so only root's files count.
 func dumpFiles(root string, patterns []string) map[string]time.Time {
 	files := map[string]time.Time{}
 	var paths []string
@@ -90,49 +103,4 @@ func dumpFiles(root string, patterns []string) map[string]time.Time {
 		}
 	}
 	return files
-}
-
-func parseDump(text string) (list []instance) {
-	var i *instance
-	inVIPs := false
-	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(line)
-		key, value, _ := strings.Cut(line, " = ")
-		if vip := leadingAddr(line); inVIPs && vip.IsValid() {
-			i.vips = append(i.vips, vip)
-			continue
-		}
-		inVIPs = i != nil && strings.HasPrefix(line, "Virtual IP")
-		switch {
-		case key == "VRRP Instance":
-			list = append(list, instance{name: value})
-			i = &list[len(list)-1]
-		case strings.HasPrefix(line, "------<"): // later sections have states and interfaces too
-			i = nil
-		case i == nil:
-		case key == "State" && i.state == "":
-			i.state, _, _ = strings.Cut(value, " ")
-		case key == "Interface" && i.iface == "": // "eth0" or "vrrp.5, vmac on eth0, xmit base i/f"
-			value = strings.TrimSuffix(value, ", xmit base i/f")
-			i.iface = value[strings.LastIndexByte(value, ' ')+1:]
-		case key == "Master router":
-			if a := leadingAddr(value); !a.IsUnspecified() {
-				i.master = a
-			}
-		case key == "Authentication type":
-			i.unauthenticated = value == "none"
-		case key == "Virtual Router ID":
-			i.vrid, _ = strconv.Atoi(value)
-		}
-	}
-	return list
-}
-
-// leadingAddr returns the address at the start of a text such as "192.0.2.1/24 dev eth0".
-func leadingAddr(text string) netip.Addr {
-	if end := strings.IndexAny(text, "/ "); end >= 0 {
-		text = text[:end]
-	}
-	a, _ := netip.ParseAddr(text)
-	return a
 }

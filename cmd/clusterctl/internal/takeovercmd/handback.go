@@ -289,6 +289,7 @@ func (b *HandBack) awaitKeepalived(ctx context.Context) (h *handover, err error)
 	ctx, cancel := context.WithTimeout(ctx, agreementLimit(b.c.Timeout, b.cfg)+steady)
 	defer cancel()
 	why, differed := errors.New("it has not started"), time.Now()
+	curable := differed
 	for {
 		all := slices.DeleteFunc(proc.Keepaliveds(b.clusterd), func(k proc.Keepalived) bool { return k.File != b.Path })
 		err = why
@@ -305,7 +306,10 @@ func (b *HandBack) awaitKeepalived(ctx context.Context) (h *handover, err error)
 		} else if err != nil && ctx.Err() == nil { // the deadline is no explanation
 			why, differed = err, time.Now()
 		}
-		if !pulse.Sleep(ctx, compareEvery) {
+		if !isLasting(err) {
+			curable = time.Now()
+		}
+		if time.Since(curable) > reloadTime || !pulse.Sleep(ctx, compareEvery) {
 			return h, cmp.Or(cli.Interrupted(ctx), why)
 		}
 	}

@@ -3,6 +3,7 @@ package takeovercmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -28,6 +29,7 @@ import (
 const (
 	defaultTimeout = 15 * time.Second
 	compareEvery   = 300 * time.Millisecond
+	reloadTime     = 2 * time.Second // for which keepalived may still show its previous settings after SIGHUP
 )
 
 // TakeOver returns the command.
@@ -39,11 +41,12 @@ func TakeOver(c *cli.Session) *cobra.Command {
 no notify script runs. Run the command as root on each director, in any order,
 once clusterd has the configuration.
 
-The command waits until clusterd has every instance of keepalived in the same
-state, and every service with the same real servers in use. It then kills
-keepalived and disables keepalived.service. If the two still differ after
---timeout (15s by default), it says how, and keepalived keeps running. Without a
-keepalived, the command does nothing.
+The command refuses at once if the two daemons run different settings that other
+routers see or that can move a VIP. It waits until clusterd has every instance
+in keepalived's state, and every service with the same real servers in use. It
+then kills keepalived and disables keepalived.service. If the two still differ
+after --timeout (15s by default), it says how, and keepalived keeps running.
+Without a keepalived, the command does nothing.
 
 A keepalived in a container or under another supervisor would be started again,
 so the command refuses it. Turn that restart off, then name it with --pid.`,
@@ -112,6 +115,8 @@ type handover struct {
 	returns    bool   // keepalived is to replace clusterd
 	insisted   bool   // the user has named the process
 	others     []int  // the other keepaliveds on this host
+
+	secretsAgree bool // found by the last comparison, which took an advert interval
 }
 
 func newHandover(c *cli.Session, k proc.Keepalived) (h *handover, err error) {
@@ -213,51 +218,30 @@ func (h *handover) awaitAgreement(ctx context.Context, theirs *config.Config, li
 		if why == nil || ctx.Err() == nil { // the deadline is no explanation
 			why = err
 		}
-		if !pulse.Sleep(ctx, compareEvery) {
+		if isLasting(why) || !pulse.Sleep(ctx, compareEvery) {
 			return nil, cmp.Or[error](cli.Interrupted(ctx),
 				api.Errorf(api.CodeConflict, "keepalived (pid %d) keeps running: %v", h.keepalived.PID, why).
-					WithHint("clusterd must run the same configuration as keepalived (%s). Check clusterctl "+
-						"status, then repeat the command", h.keepalived.File))
+					WithHint("%s", h.remedy(why)))
 		}
 	}
 }
 
-func (h *handover) compare(ctx context.Context, theirs *config.Config) (*api.NodeStatus, error) {
-	own, err := h.client.Node(ctx)
-	if err != nil {
-		return nil, err
+func (h *handover) remedy(why error) string {
+	k := h.keepalived
+	_, ownFile, _ := control.ReadLock(h.runDir)
+	switch {
+	case !errors.As(why, new(*mismatch)):
+		return "clusterd must run the same configuration as keepalived (" + k.File + "). Check clusterctl status, " +
+			"then repeat the command"
+	case ownFile == k.File:
+		return editedFileHint(k)
 	}
-	if len(own.Instances) == 0 && own.Counts.All == 0 {
-		return nil, errNoConfiguration
+	change := "with clusterctl edit"
+	if ownFile != "" {
+		change = "in " + ownFile + ", and reload clusterd"
 	}
-	var instances []instance
-	if len(theirs.Instances) > 0 || len(theirs.VirtualServers) == 0 { // without VRRP there is no dump
-		if instances, err = h.dump(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if own, err = h.client.Node(ctx); err != nil {
-		return nil, err
-	}
-	var ofServices []string
-	if len(theirs.VirtualServers) > 0 && h.keepalived.Balances() { // not with -P
-		services, err := ownServices(ctx, h.client)
-		if err != nil {
-			return nil, err
-		}
-		ofServices = serviceDifferences(theirs, services)
-	}
-	if h.returns {
-		return own, cmp.Or(lacking(instances, own), differences(instances, ofServices, own))
-	}
-	if _, standsIn := noteOf(h.clusterd()); !standsIn { // which speaks both ways
-		for _, i := range instances {
-			if err := i.checkAuthentication(theirs); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return own, differences(instances, ofServices, own)
+	return "give clusterd keepalived's settings " + change + ". Or change " + k.File + " and reload " +
+		"keepalived, on all routers if they must agree on the setting. Then repeat the command"
 }
 
 // awaitNoticed waits until clusterd has seen keepalived end. Until then, it would leave its VIPs when it stops,
