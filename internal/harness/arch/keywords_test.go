@@ -21,7 +21,7 @@ var actors = []string{"node", "node/netstate", "node/directors", "node/host", "n
 	"node/host/internal/loop", "node/host/internal/neigh", "node/host/internal/nft",
 	"node/host/internal/spawn", "node/host/internal/vrrpworker",
 	"checker/probe", "internal/program/daemon", "agent", "agent/alert", "agent/messenger",
-	"agent/webhook"}
+	"agent/webhook", "internal/rules/advertauth"}
 
 // notActing are functions of package config that read fields without giving them an effect.
 var notActing = []string{"read", "ParseAsKeepalived", "SameAs", "sameAs", "Same", "Question", "Masked", "Mask", "mask"}
