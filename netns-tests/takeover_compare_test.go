@@ -297,10 +297,8 @@ func TestTakeOverCompares(t *testing.T) {
 		edits   []settingEdit
 	}
 	versions := map[string]version{"bookworm": {nil, settingEdits}}
-	if testenv.Soak() {
+	if testenv.Soak() { // bullseye's keepalived crashes when it starts with these files
 		versions["trixie"] = version{debianKeepalived(t, "trixie"), settingEdits}
-		versions["bullseye"] = version{debianKeepalived(t, "bullseye"), slices.DeleteFunc(slices.Clone(settingEdits),
-			func(e settingEdit) bool { return e.setting == "multicast group" || e.setting == "down_timer_adverts" })}
 	}
 	if path := os.Getenv(keepalived24Env); path != "" {
 		versions["2.4"] = version{[]string{path}, settingEdits}
