@@ -19,6 +19,9 @@ import (
 // Verify checks that a keepalived answers, and runs the instances as its file has them. It returns the other
 // routers that the keepalived knows of: its unicast peers, and the owners that it hears.
 func Verify(ctx context.Context, k proc.Keepalived) (routers []netip.Addr, err error) {
+	if err := refuseDropped(k, beside.Config(k, config.Options{ShareChecks: true})); err != nil {
+		return nil, err
+	}
 	file := withKeys(beside.Config(k, config.Options{Outline: true}), k.Root())
 	if len(file.Instances) == 0 && !k.RunsVRRP() {
 		return nil, nil // without VRRP there is no dump
