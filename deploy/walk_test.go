@@ -142,7 +142,7 @@ func (w *walk) compareNotifications(racy bool) {
 // breakNginx has the check script stop keepalived, which must move the VIPs. It then repairs the host.
 func (w *walk) breakNginx(x *walker) {
 	w.Helper()
-	w.habit(x, "systemctl mask --now nginx && timeout 20 sh -c "+
+	w.habit(x, "date +%s >/run/broken && systemctl mask --now nginx && timeout 20 sh -c "+
 		"'until systemctl is-active keepalived | grep -x inactive; do sleep 0.2; done'")
 	w.await(w.other(x))
 	w.habit(x, "systemctl unmask nginx && systemctl start nginx")
@@ -150,7 +150,8 @@ func (w *walk) breakNginx(x *walker) {
 		w.runRemedies(x)
 		w.remedied = true
 	}
-	w.habit(x, "systemctl start keepalived")
+	w.habit(x, "systemctl start keepalived && timeout 20 sh -c 'until journalctl -t Keepalived_vrrp "+
+		"--since @$(cat /run/broken) | grep \"Entering MASTER STATE\"; do sleep 0.5; done'") // as filters of the log expect
 }
 
 func (w *walk) fail(format string, args ...any) {
