@@ -102,7 +102,8 @@ func failure(err error) string {
 }
 
 func (m *member) apply(ctx context.Context, path string) (res result, err error) {
-	hint := keepsRunning + ". Correct " + path + ", and reload again"
+	hint := keepsRunning + ". Correct " + path + ", and reload again. To restore the file instead: " +
+		hostconf.ReloadCommand(path, "--from-cluster")
 	if m.file, err = Load(m.c, conffile.Source{}, "", path, m.record.ConfigID, hint); err != nil {
 		return res, err
 	}
@@ -138,6 +139,11 @@ func (m *member) apply(ctx context.Context, path string) (res result, err error)
 // Load reads a host's configuration, and refuses one that has errors or no statement. hint says what to do then.
 func Load(c *cli.Session, env config.Environment, root, path, configID, hint string) (hostconf.File, error) {
 	f, found := hostconf.LoadWith(env, root, path, configID)
+	if found.HasErrors() && root == "" {
+		if err := blameBrace(c, f, hint); err != nil {
+			return f, err
+		}
+	}
 	if found.HasErrors() {
 		found, files := f.Locate(found, config.Files{hostconf.Main: f.Text})
 		return f, input.Invalid(c, found, files, hint)
