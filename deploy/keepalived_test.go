@@ -102,6 +102,21 @@ func testSwitch(t *testing.T, format, dist string) {
 		h.must("d1", "test -e /var/lib/quorate/node.json && bash distro.sh remove quorate && "+isTheirs)
 	})
 
+	// Without quorum, keepalived takes over, but the packages stay until the host is no member.
+	h.must("d1", install+" && clusterctl init --convert --address 192.168.2.210")
+	h.must("d2", install+" && clusterctl join --convert --address 192.168.2.211 && systemctl stop clusterd")
+	h.quietly(func() {
+		h.must("d1", "rm -f notified && ! bash distro.sh remove quorate >out 2>&1 && cat out && "+isTheirs)
+		h.must("d1", "grep 'leave --force' out && ! grep 'stop clusterd' out")
+		h.must("d1", "clusterctl leave --force && bash distro.sh remove quorate && "+isTheirs)
+	})
+	h.must("d2", "systemctl start clusterd && sleep 5 && ! clusterctl recover --lost d1 --yes")
+	h.must("d1", "systemctl stop keepalived")
+	h.must("d2", "timeout 60 sh -c 'until clusterctl recover --lost d1 --yes; do sleep 1; done'")
+	h.must("d1", "systemctl start keepalived")
+	h.must("client", "bash pair.sh await d1")
+	h.must("d2", "clusterctl wait --for=quorum && ! ip -o addr | grep 192.168.2.240 && bash distro.sh remove quorate")
+
 	// An image build, in which no systemd runs.
 	const image = "unshare --mount sh -c 'mount -t tmpfs run /run && "
 	h.must("d2", "systemctl stop keepalived && "+image+install+"' && systemctl daemon-reload")

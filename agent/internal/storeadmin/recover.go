@@ -148,7 +148,7 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 			m, h.Interface, s.Self.Now().Sub(h.Last).Round(time.Second)).
 			WithHint("recovery is refused until the adverts have stopped; try again in %v. If they "+
 				"continue, that member is alive but unreachable: check its clusterd, and open TCP port %s "+
-				"between the two hosts",
+				"between the two hosts. If it has left the cluster, stop its keepalived until the recovery is done",
 				(recentAdvert - s.Self.Now().Sub(h.Last) + time.Second).Round(time.Second), port)
 	}
 	return nil

@@ -109,8 +109,10 @@ func (d *departure) run(ctx context.Context) (err error) {
 			"member that votes: %v", api.AsError(err).Message).WithHint("repeat the command when the cluster has "+
 			"quorum. If the other members are gone for good, add --force"), takeovercmd.StartClusterd(lasting))
 	} else if err != nil {
-		console.Say(d.c.Err, "clusterctl: warning: %s is still in the member list (%v). On another member, run "+
-			"clusterctl member remove, or clusterctl recover if it has no quorum\n", d.self.Name, api.AsError(err).Message)
+		console.Say(d.c.Err, "clusterctl: warning: %s is still in the member list (%v).\n  When the others are back, run "+
+			"on one of them: clusterctl member remove %[3]s\n  If only one is left, it has no quorum. Then stop "+
+			"keepalived here, which moves the VIPs, until this has succeeded there: clusterctl recover --lost %[3]s\n",
+			d.self.Name, api.AsError(err).Message, shellescape.Quote(d.self.Name))
 	}
 	if err := errors.Join(d.archiveState(), takeovercmd.StartClusterd(lasting)); err != nil {
 		return err
@@ -190,6 +192,7 @@ func (d *departure) retract(ctx context.Context, cl *api.Client) {
 	ctx, cancel := context.WithTimeout(ctx, briefly)
 	defer cancel()
 	_, _ = reloadcmd.Push(ctx, d.c, cl, reloadcmd.Change{Message: d.self.Name + " stays a member",
+		ForLeave: true,
 		Make: func(now reloadcmd.Cluster) (cluster.Generation, error) {
 			next, _ := now.Merged(config.FileEdit{From: peerBlock(ownPeers(now, d.self.Name))})
 			return next, nil
@@ -216,6 +219,7 @@ func (d *departure) checkOverrides(st *health.Status) error {
 // announce names this host as a peer, if other directors remain.
 func (d *departure) announce(ctx context.Context, cl *api.Client) error {
 	_, err := reloadcmd.Push(ctx, d.c, cl, reloadcmd.Change{Message: d.self.Name + " returns to keepalived",
+		ForLeave: true,
 		Make: func(now reloadcmd.Cluster) (cluster.Generation, error) {
 			if len(now.Directors) < 2 || len(ownPeers(now, d.self.Name)) > 0 {
 				return cluster.Generation{}, nil

@@ -36,6 +36,8 @@ type Change struct {
 	// Make returns the next generation's content, which has no files if there is nothing to push. It is called
 	// again whenever another push is committed first.
 	Make func(Cluster) (cluster.Generation, error)
+	// ForLeave says that this host returns to keepalived, under which its scripts work as before.
+	ForLeave bool
 }
 
 // Push pushes a change, and returns the generation that is active then. As after keepalived's reload, nothing is
@@ -76,7 +78,8 @@ func pushOnce(ctx context.Context, c *cli.Session, cl *api.Client, ch Change, no
 	done, err := cl.Push(ctx, api.PushRequest{ID: rand.Text(), Author: cli.Author(), Main: next.Main, Files: next.Files,
 		Path: hostconf.SourcePath, Message: ch.Message, IfRev: &now.Active.Number, ForceVRID: true, Force: ch.Force,
 		Watch: new(time.Duration(0))}, func(e api.PushEvent) {
-		if e.Step == "ask" && e.Node == now.Status.From { // a failover that keepalived made would no longer happen
+		staysHere := e.Node == now.Status.From && !ch.ForLeave
+		if e.Step == "ask" && staysHere { // a failover that keepalived made would no longer happen
 			show(c, ch.File, slices.DeleteFunc(e.Diagnostics, func(d config.Diagnostic) bool {
 				return d.Code != stopscan.Code
 			}), config.Files(next.Files))

@@ -66,6 +66,9 @@ func planFile(c *cli.Session, main string, src config.Source, director, path, co
 	}
 	isError := func(d config.Diagnostic) bool { return d.Severity == config.Error }
 	if lost := slices.DeleteFunc(slices.Clone(found), func(d config.Diagnostic) bool { return !isError(d) }); force {
+		for k := range lost {
+			lost[k].Severity, lost[k].Hint = config.Warning, "because of --force, keepalived runs without it"
+		}
 		input.ShowDiagnostics(c.Err, lost, src)
 	} else if len(lost) > 0 {
 		return f, input.Invalid(c, lost, src, "nothing was changed, because keepalived would behave differently. "+
