@@ -244,7 +244,11 @@ func (t *node) brace() bool { return t.text == "{" || t.text == "}" }
 // stray adds a brace or a line that keepalived passes over.
 func (p *process) stray(text, why string, at diag.Pos) {
 	p.countIgnored(at)
-	p.add(&node{text: text, canonical: text, key: "# " + text, kw: lex.FirstWord(text), ignored: why, pos: at})
+	t := &node{text: text, canonical: text, key: "# " + text, kw: lex.FirstWord(text), ignored: why, pos: at}
+	if block := p.level().t; block != nil && !t.brace() {
+		t.path = schema.ChildPath(block.path, block.kw)
+	}
+	p.add(t)
 }
 
 func (p *process) open(at diag.Pos) {

@@ -24,7 +24,8 @@ func isVitalKeyword(kw string) bool {
 // keyword wherever it stands, because a lost brace moves lines into another block.
 func (m *merger) vital(t *node) bool {
 	block := t.path[strings.LastIndexByte(t.path, '.')+1:]
-	if t.list && isVitalKeyword(block) && !strings.Contains(block, "ipaddress") {
+	isEntry := t.list && !strings.Contains(block, "ipaddress")
+	if hiddenByQuote := strings.HasPrefix(t.text, `"`); isVitalKeyword(block) && (isEntry || hiddenByQuote) {
 		return true
 	}
 	if meant, ok := m.schema.Nearest(t.path, t.kw); ok && t.misspelt && isVitalKeyword(meant) {

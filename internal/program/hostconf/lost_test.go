@@ -3,6 +3,7 @@ package hostconf
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -83,5 +84,18 @@ func TestLostLinesAreNamed(t *testing.T) {
 	harmless := strings.Replace(withScripts, "priority 100", "priority 100\ngarp_interval 1", 1)
 	if f, _ := loadText(t, harmless); f.Loses() != nil {
 		t.Errorf("a harmless line counts: %v", f.Loses())
+	}
+}
+
+// No stray quote, before or after any word, takes a line out of force unnoticed.
+func TestStrayQuotesAreNamed(t *testing.T) {
+	before, _ := loadText(t, withScripts)
+	for _, word := range regexp.MustCompile(`\S+`).FindAllStringIndex(withScripts, -1) {
+		for _, at := range word {
+			f, valid := loadText(t, withScripts[:at]+`"`+withScripts[at:])
+			if valid && lacksLine(f.Text, before.Text) && len(f.Loses(before.Text)) == 0 {
+				t.Errorf("no line counts as lost in:\n%s", f.Text)
+			}
+		}
 	}
 }
