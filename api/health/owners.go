@@ -42,11 +42,12 @@ func stranger(l VIPLine, cs []claim) string {
 
 // judgeHeard reports an owner that is not a member, or that a recovery has dropped.
 func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report) {
-	if m, by := givenUpAt(l.Heard, reports); by != nil {
+	if m, by := givenUpAt(l.Heard, reports); by != nil && !l.Peer { // a peer has returned to keepalived
 		s.note(Degraded, problem.ForeignOwner, l.Instance,
 			fmt.Sprintf("%s: owned by %s, which was removed by clusterctl recover but still runs its old "+
 				"configuration", l.Instance, api.Former(m)),
-			api.JoinAnew(m, s.From, by.NameFor(m, func(name string) bool {
+			"if that host has returned to keepalived, add this to the configuration: cluster { peer "+l.Heard+
+				" }. Otherwise, "+api.JoinAnew(m, s.From, by.NameFor(m, func(name string) bool {
 				return slices.ContainsFunc(reports,
 					func(r Report) bool { return r.Member.Name == name })
 			})))

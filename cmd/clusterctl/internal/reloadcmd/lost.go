@@ -24,7 +24,7 @@ func (m *member) refuseLost() error {
 	}
 	lost, _ = m.file.Locate(lost[:1], config.Files{hostconf.Main: m.file.Text})
 	return api.Errorf(api.CodeInvalid, "the edit of %s has a line about an election, authentication or a script "+
-		"that would have no effect: %s: %s", m.file.Path, lost[0].Pos, lost[0].Message).WithHint("%s", todo)
+		"that would not take effect as written: %s: %s", m.file.Path, lost[0].Pos, lost[0].Message).WithHint("%s", todo)
 }
 
 // blameBrace shows the unclosed blocks of a file that is refused anyway, and returns the refusal. Read as keepalived
