@@ -2,6 +2,7 @@ package takeovercmd
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -41,7 +42,7 @@ func Verify(ctx context.Context, k proc.Keepalived) (routers []netip.Addr, err e
 	if c.theirs, err = h.running(ctx); err == nil {
 		pairs, err = c.run(ctx)
 	}
-	if m, differs := err.(*mismatch); differs { //nolint:errorlint // it is never wrapped
+	if m := (*mismatch)(nil); errors.As(err, &m) {
 		return nil, api.Errorf(api.CodeConflict, "nothing was changed: keepalived (pid %d) does not run what %s "+
 			"has. %v", k.PID, k.File, m).WithHint("%s", editedFileHint(k))
 	} else if err != nil {
