@@ -196,7 +196,7 @@ func (g *Gateway) record(now time.Duration, s sighting) {
 	if calm && g.manner != muted {
 		g.since = s.began
 	}
-	afterPause := g.bad > 1 || g.unanswered > 0
+	afterPause := g.bad > 0 || g.unanswered > 0
 	g.countOutage(now, s)
 	g.learnManner(s)
 	g.measure(s, afterPause)

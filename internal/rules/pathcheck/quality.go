@@ -14,7 +14,7 @@ const (
 	// Random loss takes the first ping of a sample as often as the others, and a rate limit hardly ever does.
 	// So one in firstShare lost pings must be a first one.
 	firstShare = 4 * sample
-	// A tight limit does take first pings, but no ARP requests. It leaves fewer than tightReplies of a sample.
+	// A tight limit does take first pings, but no ARP requests. It leaves fewer than tightReplies of most samples.
 	tightReplies = 2
 	// Single packets count once singlesTried have passed in a row, and singlesClean end a measurement.
 	// singlesHigh of the last singlesWindow begin a loss, and singlesLikely a suspicion.
@@ -128,12 +128,23 @@ func (l *loss) add(next round) (sum round, lossy, calm int) {
 	return sum, lossy, calm
 }
 
+// starvedRounds counts the rounds with fewer than tightReplies. An average would not do, because the rounds of a
+// pause that precedes a limit lower it.
+func (l *loss) starvedRounds() (n int) {
+	for _, r := range l.rounds {
+		if sample-r.lost < tightReplies {
+			n++
+		}
+	}
+	return n
+}
+
 func (l *loss) recordSample(r round) {
 	if r.lost == 0 && !l.measures() {
 		return
 	}
 	sum, lossy, calm := l.add(r)
-	tight := sum.arpSent > 0 && sum.lost > (sample-tightReplies)*lossy
+	tight := sum.arpSent > 0 && 2*l.starvedRounds() >= lossy
 	random := sum.arpLost > 1 || sum.first*firstShare >= sum.lost && (!tight || sum.arpLost > 0)
 	heavy := sum.lost+sum.arpLost >= lossHigh && lossy >= lossyRounds
 	sparesARP := sum.arpSent == lossWindow && sum.arpLost == 0
