@@ -44,6 +44,14 @@ func TestManual(t *testing.T) {
 			p.play(t)
 		})
 	}
+	for _, f := range manualFirewalls {
+		if name := "docs-install.md-" + f.name; strings.Contains(name, *somePages) {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				f.play(t)
+			})
+		}
+	}
 }
 
 // TestManualWithIPVS does so with the pages that need a kernel with IPVS.

@@ -40,15 +40,25 @@ func (s *graySite) privateEtc(d string, dirs ...string) {
 		"mkdir -p /run/copy$dir; cp -a $dir/. /run/copy$dir; mount --bind /run/copy$dir $dir; done")
 }
 
-func startFirewalld(s *graySite, d string) {
+// prepareFirewalld gives a director its own copy of firewalld's stock configuration.
+func prepareFirewalld(s *graySite, d string) {
 	testenv.Need(s, "firewalld", "dbus-daemon")
 	s.privateEtc(d, "/etc/firewalld")
-	s.sh(d, "mkdir /run/dbus; sed -i 's/^CleanupModulesOnExit=.*/CleanupModulesOnExit=no/' /etc/firewalld/firewalld.conf; "+
-		"firewall-offline-cmd --add-port=80/tcp --add-port=8377/tcp && firewall-offline-cmd --add-protocol=vrrp")
+	s.sh(d, "mkdir /run/dbus; sed -i 's/^CleanupModulesOnExit=.*/CleanupModulesOnExit=no/' /etc/firewalld/firewalld.conf")
+}
+
+// startFirewalld starts a firewalld that admits what the manual asks for.
+func startFirewalld(s *graySite, d string) {
+	prepareFirewalld(s, d)
+	s.sh(d, "firewall-offline-cmd --add-port=80/tcp --add-port=8377/tcp && firewall-offline-cmd --add-protocol=vrrp")
 	if s.lvs {
 		s.sh(d, "sed -i 's/^FirewallBackend=.*/FirewallBackend=iptables/' /etc/firewalld/firewalld.conf; "+
 			"firewall-offline-cmd --zone=trusted --add-interface=eth1; sysctl -w net.ipv4.vs.conntrack=1")
 	}
+	runFirewalld(s, d)
+}
+
+func runFirewalld(s *graySite, d string) {
 	bus, _ := testenv.Find("dbus-daemon")
 	s.start(d, bus, "--system", "--nofork", "--nopidfile")
 	s.sh(d, "until [ -S /run/dbus/system_bus_socket ]; do sleep 0.1; done")
@@ -57,12 +67,17 @@ func startFirewalld(s *graySite, d string) {
 	s.sh(d, "for try in $(seq 120); do firewall-cmd --state && exit; sleep 1; done; exit 1")
 }
 
-// prepareUFW admits what the manual asks for, and does not enable the firewall.
-func prepareUFW(s *graySite, d string) {
+// privateUFW gives a director its own copy of ufw's stock configuration.
+func privateUFW(s *graySite, d string) {
 	testenv.Need(s, "ufw", "iptables")
 	s.privateEtc(d, "/etc/ufw", "/etc/default")
-	s.sh(d, `set -e; sed -i 's/^IPT_SYSCTL=.*/IPT_SYSCTL=/; s/^IPT_MODULES=.*/IPT_MODULES=""/' /etc/default/ufw; `+
-		"ufw allow from "+addresses["d1"]+"; ufw allow from "+addresses["d2"]+"; ufw allow in on eth1")
+	s.sh(d, `sed -i 's/^IPT_SYSCTL=.*/IPT_SYSCTL=/; s/^IPT_MODULES=.*/IPT_MODULES=""/' /etc/default/ufw`)
+}
+
+// prepareUFW admits the directors and the real servers, and does not enable the firewall.
+func prepareUFW(s *graySite, d string) {
+	privateUFW(s, d)
+	s.sh(d, "set -e; ufw allow from "+addresses["d1"]+"; ufw allow from "+addresses["d2"]+"; ufw allow in on eth1")
 }
 
 // publishContainer replaces the director's nginx by one in a container, whose port podman publishes.
