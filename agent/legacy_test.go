@@ -72,7 +72,7 @@ func (f *fixture) waitsFor(m *member, names, remedy string) {
 			return err
 		}
 		for _, p := range s.Problems {
-			if strings.Contains(p.Text, "upgrade from release 506b534 is waiting for "+names+".") &&
+			if strings.Contains(p.Text, "upgrade from release 0.6.0 is waiting for "+names+".") &&
 				strings.HasSuffix(p.Todo, remedy) {
 				return nil
 			}
@@ -171,7 +171,7 @@ func upgradeEndsTrustInTheAuthority(t *testing.T) {
 			Address: freeAddress(t), StateDir: t.TempDir(), Now: f.now, Timeout: waitLimit}))
 	}
 	old := strings.TrimSpace(f.read("token"))
-	wantCode(t, join(old), api.CodeUsage, "created by an older release (506b534)")
+	wantCode(t, join(old), api.CodeUsage, "created by an older release (0.6.0)")
 	raw, _ := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(old, "quorate1."))
 	var fields struct{ S []byte }
 	if err := json.NewDecoder(bytes.NewReader(raw)).Decode(&fields); err != nil {

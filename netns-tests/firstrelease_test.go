@@ -86,7 +86,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 	for _, arg := range []string{"--upgrade", "-n"} {
 		out, err := w.lab.Host("d1").Command(w.ctx, w.director("d1").Clusterd, arg, "--state-dir",
 			w.stateDir("d1"), "--run-dir", w.runDir("d1")).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "runs release 506b534") ||
+		if err == nil || !strings.Contains(string(out), "runs release 0.6.0") ||
 			!strings.Contains(string(out), "systemctl restart clusterd") {
 			t.Fatalf("clusterd %s: %v\n%s", arg, err, out)
 		}
@@ -99,7 +99,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 
 	w.end("d1", "clusterd", syscall.SIGTERM)
 	start("d1")
-	statusSays("d1", "d2 still runs release 506b534", "the upgrade from release 506b534 is waiting for d2, d3")
+	statusSays("d1", "d2 still runs release 0.6.0", "the upgrade from release 0.6.0 is waiting for d2, d3")
 	w.owned(15*time.Second, "d1", vip, directors...)
 	if got := w.ctl("d1", "get", "--show-secrets"); !strings.Contains(got, text) {
 		t.Errorf("get on the only upgraded director prints\n%s", got)
@@ -122,7 +122,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 		return ""
 	})
 	start("d1")
-	statusSays("d1", "the upgrade from release 506b534 is waiting for d3", "clusterctl member remove d3")
+	statusSays("d1", "the upgrade from release 0.6.0 is waiting for d3", "clusterctl member remove d3")
 	w.runs(2, "d1", "d2")
 	push("d1", 3)
 	start("d3")

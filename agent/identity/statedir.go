@@ -72,7 +72,7 @@ func (id *Identity) Self() cluster.Member {
 // AuthorityName is the file that only a state directory of release 506b534 has.
 const AuthorityName = "ca.crt"
 
-var errUnconverted = errors.New("is from an older clusterd (release 506b534): start clusterd to convert it")
+var errUnconverted = errors.New("is from an older clusterd (release 0.6.0): start clusterd to convert it")
 
 // LoadIdentity reads a state directory. fs.ErrNotExist in the error means that nobody ran init or
 // join here.

@@ -102,7 +102,7 @@ func ParseToken(s string) (Token, error) {
 		return bad("is malformed: %v", err)
 	}
 	if j.Authority != nil {
-		return Token{}, api.Errorf(api.CodeUsage, "the join token was created by an older release (506b534)").
+		return Token{}, api.Errorf(api.CodeUsage, "the join token was created by an older release (0.6.0)").
 			WithHint("upgrade the directors, then create a new token: clusterctl token create")
 	}
 	if len(j.Secret) != len(t.Secret) {

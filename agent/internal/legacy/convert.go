@@ -35,7 +35,7 @@ func Open(dir string) (*Upgrade, error) {
 		for _, step := range steps(dir) {
 			if err := step(); err != nil {
 				return nil, fmt.Errorf("VRRP and health checks continue with the last configuration, but "+
-					"converting state directory %s from release 506b534 failed: %w", dir, err)
+					"converting state directory %s from release 0.6.0 failed: %w", dir, err)
 			}
 		}
 	}

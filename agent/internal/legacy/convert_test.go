@@ -71,15 +71,15 @@ func files(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// goBack runs the script from docs/compatibility.md on dir. A stand-in for systemctl runs the shell
+// goBack runs the script from docs/reference/earlier-releases.md on dir. A stand-in for systemctl runs the shell
 // command onStop; stopped reports whether it was called.
 func goBack(t *testing.T, dir, onStop string) (out string, stopped bool, err error) {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/compatibility.md")
+	page, err := os.ReadFile("../../../docs/reference/earlier-releases.md")
 	must(t, err)
-	found := regexp.MustCompile(`(?s)### Return to 506b534\n.*?\n\n(    .*?)\n\n`).FindSubmatch(page)
+	found := regexp.MustCompile(`(?s)## Return to 0\.6\.0\n.*?\n\n( +sh -euc .*?)\n\n`).FindSubmatch(page)
 	if found == nil {
-		t.Fatal("docs/compatibility.md has no script under \"Return to 506b534\"")
+		t.Fatal("docs/reference/earlier-releases.md has no script under \"Return to 0.6.0\"")
 	}
 	bin := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(bin, "systemctl"), []byte("#!/bin/sh\ntouch \"$0.$1\"\n"+onStop+"\n"), 0o700))

@@ -23,7 +23,7 @@ const SchemaVersion = 5
 const (
 	keptName    = "506b534"        // the old files, and the following ones
 	seedName    = "seed"           // exists until the upgrade is complete
-	revokedName = "tokens-revoked" // see Upgrade.RevokeOnce; the script in docs/compatibility.md tests for it
+	revokedName = "tokens-revoked" // see Upgrade.RevokeOnce; the script in docs/reference/earlier-releases.md tests for it
 )
 
 // seed is the secret from which provisional keys are derived. The derivation must never change:

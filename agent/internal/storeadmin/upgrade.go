@@ -30,8 +30,8 @@ const (
 // CompleteUpgrade runs until no member has a provisional key, and then deletes the files of
 // 506b534. See package legacy.
 func (s *Service) CompleteUpgrade(ctx context.Context, u *legacy.Upgrade) {
-	const what = "the upgrade from 506b534"
-	s.Self.Log.Info("converted the state directory from release 506b534; keeping the old files until all "+
+	const what = "the upgrade from 0.6.0"
+	s.Self.Log.Info("converted the state directory from release 0.6.0; keeping the old files until all "+
 		"directors are upgraded", "kept", u.Kept)
 	logged, began := "", time.Now()
 	for pulse.Sleep(ctx, upgradeInterval) {
@@ -47,7 +47,7 @@ func (s *Service) CompleteUpgrade(ctx context.Context, u *legacy.Upgrade) {
 		if done {
 			if err = u.Finish(); err == nil {
 				s.Self.SetCondition(node.Condition{Kind: node.EventClusterUpgrading}, what)
-				s.Self.Log.Info("store upgrade complete: the files in the old format (release 506b534) were deleted")
+				s.Self.Log.Info("store upgrade complete: the files in the old format (release 0.6.0) were deleted")
 				return
 			}
 		}
@@ -98,7 +98,7 @@ func upgradeCondition(st storage.Store, u *legacy.Upgrade) node.Condition {
 		return c
 	}
 	list := strings.Join(names, ", ")
-	c.Text = fmt.Sprintf("the upgrade from release 506b534 is waiting for %[1]s. Meanwhile, anyone with "+
+	c.Text = fmt.Sprintf("the upgrade from release 0.6.0 is waiting for %[1]s. Meanwhile, anyone with "+
 		"the old CA key can impersonate %[1]s", list)
 	c.Todo = fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", list)
 	if now.HasQuorum {

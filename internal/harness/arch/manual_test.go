@@ -36,7 +36,7 @@ func TestManualIsShort(t *testing.T) {
 			t.Errorf("README.md does not list %s", name)
 		}
 		if strings.Contains(text, "go test") || name != "compatibility.md" && release.MatchString(text) {
-			t.Errorf("%s has a go test command or names a release", name)
+			t.Errorf("%s has a go test command or names a release by its commit", name)
 		}
 		if last := text[strings.LastIndex(text, "\n## "):]; !strings.HasPrefix(last, "\n## Limits\n") {
 			t.Errorf("%s does not end with its limits", name)

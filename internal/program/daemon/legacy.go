@@ -18,7 +18,7 @@ func (s *settings) refuseLegacy() error {
 	if pid <= 0 || !holdsLock(pid, s.pidPath()) {
 		return nil
 	}
-	return fmt.Errorf(`process %d runs release 506b534, which cannot be
+	return fmt.Errorf(`process %d runs release 0.6.0, which cannot be
   upgraded without a restart; nothing was changed
   remedy: install the new clusterd and clusterctl, then run
   systemctl restart clusterd. Do so on every director. The state directory is

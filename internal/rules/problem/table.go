@@ -104,7 +104,7 @@ var table = []Spec{
 	{"cluster.local", Warning, Management, notifies, "a director has local changes", nil},
 	{"cluster.no-quorum", Warning, Management, notifies, "there is no cluster quorum",
 		[]Code{"flows.behind", "flows.unsynced", "member.unreached"}},
-	{"cluster.upgrading", Warning, Management, notifies, "the upgrade from 506b534 is unfinished", nil},
+	{"cluster.upgrading", Warning, Management, notifies, "the upgrade from 0.6.0 is unfinished", nil},
 	{"config.behind", Warning, Management, notifies, "a director runs an older generation", nil},
 	{"config.differs", Remark, NoImpact, 0, "a director's keepalived.conf is not what runs", nil},
 	{"config.edited", Warning, Management, notifies, "an edit of a director's keepalived.conf is not in force", nil},

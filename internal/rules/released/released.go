@@ -110,7 +110,8 @@ func Failure(message string) problem.Failure {
 	}{
 		{" returned more than ", problem.Oversized},
 		{"the key of a present member of this cluster is required", problem.NotMember},
-		{"still runs release 506b534", problem.NotUpgraded}, {"does not hold the key of", problem.WrongKey},
+		{"still runs release ", problem.NotUpgraded}, // followed by 506b534, or by its number 0.6.0
+		{"does not hold the key of", problem.WrongKey},
 		{"network is unreachable", problem.NoRouteHere}, {"cannot assign requested address", problem.NoRouteHere},
 		{"connection refused", problem.NotListening}, {"no route to host", problem.NoHost},
 		{"has not answered in time", problem.TimedOut},

@@ -66,7 +66,7 @@ const (
 	EventClusterLocal EventKind = "cluster.local"
 	// This director lost cluster quorum, or regained it.
 	EventClusterNoQuorum EventKind = "cluster.no-quorum"
-	// The upgrade from release 506b534 cannot finish until every director runs the new release.
+	// The upgrade from release 0.6.0 cannot finish until every director runs the new release.
 	EventClusterUpgrading EventKind = "cluster.upgrading"
 	// A worker applied a configuration.
 	EventConfigApplied EventKind = "config.applied"

@@ -82,7 +82,7 @@ func memberRemoveCmd(c *cli.Session) *cobra.Command {
 		Long: `Remove a director from the cluster. The command first waits up to 8 s for other
 directors to take over its VIPs. The director then releases any remaining VIPs;
 if it is unreachable, it releases them when it reconnects. A director on release
-506b534 never learns that it was removed, so stop or upgrade clusterd on such a
+0.6.0 never learns that it was removed, so stop or upgrade clusterd on such a
 director. To return, a removed director must join again.
 
 Removing a director that owns VIPs requires confirmation on the terminal, or
