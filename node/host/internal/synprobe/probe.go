@@ -15,6 +15,7 @@ import (
 	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/frame"
 	"quorate/node/host/internal/neighbour"
+	"quorate/node/host/internal/rawtcp"
 )
 
 const (
@@ -51,7 +52,7 @@ func Run(dev string, p pathcheck.Probe) (pathcheck.Result, error) {
 	}
 	sock := os.NewFile(uintptr(fd), "probe")
 	defer func() { _ = sock.Close() }()
-	if err := errors.Join(frame.Attach(fd, append(forThisHost(), replyFilter(vip.Is6(), seq)...)),
+	if err := errors.Join(frame.Attach(fd, append(rawtcp.ForThisHost(), replyFilter(vip.Is6(), seq)...)),
 		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: owner.Protocol})); err != nil {
 		return r, err
 	}
@@ -65,11 +66,11 @@ func Run(dev string, p pathcheck.Probe) (pathcheck.Result, error) {
 		defer func() {
 			// IPVS ignores a reset in SYN_RECV, and would count the probe as an active connection for a
 			// minute. After a FIN it accepts the reset. The FIN acknowledges nothing that the server sent.
-			_ = unix.Sendto(fd, segment(from, p.Target, seq+1, flagFIN|flagACK), 0, owner)
-			_ = unix.Sendto(fd, segment(from, p.Target, seq+1, flagRST), 0, owner)
+			_ = unix.Sendto(fd, rawtcp.Segment(from, p.Target, seq+1, 0, rawtcp.FIN|rawtcp.ACK), 0, owner)
+			_ = unix.Sendto(fd, rawtcp.Segment(from, p.Target, seq+1, 0, rawtcp.RST), 0, owner)
 			release()
 		}()
-		if err := unix.Sendto(fd, segment(from, p.Target, seq, flagSYN), 0, owner); err != nil {
+		if err := unix.Sendto(fd, rawtcp.Segment(from, p.Target, seq, 0, rawtcp.SYN), 0, owner); err != nil {
 			return r, err
 		}
 		waiting[port] = true

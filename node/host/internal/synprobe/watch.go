@@ -17,12 +17,11 @@ import (
 	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/clock"
 	"quorate/node/host/frame"
+	"quorate/node/host/internal/rawtcp"
 )
 
 const (
-	// maxFiltered is the number of VIPs up to which the kernel's filter compares destinations.
-	maxFiltered = 64
-	maxHeaders  = 60 + 60 // of IP and TCP, with options
+	maxHeaders = 60 + 60 // of IP and TCP, with options
 	// readEvery batches the reads, so that a busy owner does not wake for each packet.
 	readEvery = 50 * time.Millisecond
 	// bufferSize holds a window's worth of packets that are charged with a full frame each.
@@ -128,36 +127,13 @@ func readSegments(fd int, vips []netip.Addr, win *clients.Window, limit int) (re
 
 // clientFilter passes the IP and TCP headers of one in 2^thin connections to some VIPs.
 func clientFilter(vips []netip.Addr, thin uint8) []bpf.Instruction {
-	const fragmentOffset, goldenRatio = 0x1fff, 0x9e3779b1
-	unless := func(cond bpf.JumpTest, val uint32) []bpf.Instruction {
-		return []bpf.Instruction{bpf.JumpIf{Cond: cond, Val: val, SkipTrue: 1}, bpf.RetConstant{}}
-	}
-	load := func(off uint32, size int) []bpf.Instruction {
-		return []bpf.Instruction{bpf.LoadAbsolute{Off: off, Size: size}}
-	}
-	destination := uint32(16)
-	header := slices.Concat(load(9, 1), unless(bpf.JumpEqual, unix.IPPROTO_TCP), load(6, 2),
-		unless(bpf.JumpBitsNotSet, fragmentOffset), []bpf.Instruction{bpf.LoadMemShift{}})
-	if vips[0].Is6() { // the last word of the address is compared
-		destination = 36
-		header = append(slices.Concat(load(6, 1), unless(bpf.JumpEqual, unix.IPPROTO_TCP)),
-			bpf.LoadConstant{Dst: bpf.RegX, Val: ipv6Len})
-	}
-	prog := header
+	const goldenRatio = 0x9e3779b1
+	prog := rawtcp.OnlyTCP(vips[0].Is6())
 	if thin > 0 { // by a hash of the client's port
 		prog = append(prog, bpf.LoadIndirect{Off: 0, Size: 2}, bpf.ALUOpConstant{Op: bpf.ALUOpMul, Val: goldenRatio})
-		prog = append(prog, unless(bpf.JumpLessThan, 1<<(32-thin))...)
+		prog = append(prog, rawtcp.Require(bpf.JumpLessThan, 1<<(32-thin))...)
 	}
-	if len(vips) <= maxFiltered {
-		prog = append(prog, load(destination, 4)...)
-		for k, a := range vips {
-			b := a.As16()
-			prog = append(prog, bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(b[12:]),
-				SkipTrue: uint8(len(vips) - k)})
-		}
-		prog = append(prog, bpf.RetConstant{})
-	}
-	return slices.Concat(prog, forThisHost(), []bpf.Instruction{bpf.LoadIndirect{Off: 12, Size: 1},
+	return slices.Concat(prog, rawtcp.OnlyTo(vips), rawtcp.ForThisHost(), []bpf.Instruction{bpf.LoadIndirect{Off: 12, Size: 1},
 		bpf.ALUOpConstant{Op: bpf.ALUOpShiftRight, Val: 4}, bpf.ALUOpConstant{Op: bpf.ALUOpShiftLeft, Val: 2},
 		bpf.ALUOpX{Op: bpf.ALUOpAdd}, bpf.RetA{}})
 }
@@ -165,21 +141,21 @@ func clientFilter(vips []netip.Addr, thin uint8) []bpf.Instruction {
 // parseSegment reads the headers of a client's packet. The SYN of a probe is not valid.
 func parseSegment(b []byte) (s clients.Segment, valid bool) {
 	be := binary.BigEndian
-	from, to, tcp := splitSegment(b)
+	from, to, tcp := rawtcp.Split(b)
 	if tcp == nil {
 		return s, false
 	}
 	headerLen, total := int(tcp[12]>>4)*4, int(be.Uint16(b[2:]))
 	if to.Is6() {
-		total = ipv6Len + int(be.Uint16(b[4:]))
+		total = rawtcp.IPv6Len + int(be.Uint16(b[4:]))
 	}
-	if headerLen < tcpLen || headerLen > len(tcp) || isProbe(tcp[:headerLen]) {
+	if headerLen < rawtcp.TCPLen || headerLen > len(tcp) || isProbe(tcp[:headerLen]) {
 		return s, false
 	}
 	s = clients.Segment{Client: netip.AddrPortFrom(from, be.Uint16(tcp)), Service: netip.AddrPortFrom(to, be.Uint16(tcp[2:])),
 		Seq: be.Uint32(tcp[4:]), Ack: be.Uint32(tcp[8:]), Flags: clients.Flags(tcp[13]),
 		Len: uint16(max(total-(len(b)-len(tcp))-headerLen, 0))}
-	s.Hole = hasHole(tcp[tcpLen:headerLen], s.Ack)
+	s.Hole = hasHole(tcp[rawtcp.TCPLen:headerLen], s.Ack)
 	return s, true
 }
 

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/net/bpf"
 
 	"quorate/internal/rules/clients"
+	"quorate/node/host/internal/rawtcp"
 )
 
 var testAddrs = [][3]string{{"192.0.2.1:4000", "192.0.2.80:80", "192.0.2.81:80"},
@@ -16,15 +17,15 @@ var testAddrs = [][3]string{{"192.0.2.1:4000", "192.0.2.80:80", "192.0.2.81:80"}
 
 // clientPacket returns an ACK of number 100 with TCP options and a payload.
 func clientPacket(from, to netip.AddrPort, options []byte, payload int) []byte {
-	p := slices.Concat(segment(from, to, 7, flagACK), options, make([]byte, payload))
-	tcp, length := p[ipv4Len:], p[2:]
+	p := slices.Concat(rawtcp.Segment(from, to, 7, 0, rawtcp.ACK), options, make([]byte, payload))
+	tcp, length := p[rawtcp.IPv4Len:], p[2:]
 	size := len(p)
 	if to.Addr().Is6() {
-		tcp, length, size = p[ipv6Len:], p[4:], len(p)-ipv6Len
+		tcp, length, size = p[rawtcp.IPv6Len:], p[4:], len(p)-rawtcp.IPv6Len
 	}
 	binary.BigEndian.PutUint16(length, uint16(size))
 	binary.BigEndian.PutUint32(tcp[8:], 100)
-	tcp[12] = byte((tcpLen+len(options))/4) << 4
+	tcp[12] = byte((rawtcp.TCPLen+len(options))/4) << 4
 	return p
 }
 
@@ -33,7 +34,7 @@ func sackFrom(edge byte) []byte { return []byte{1, 1, 5, 10, 0, 0, 0, edge, 0, 0
 // filtered returns as much of a packet as the kernel would copy.
 func filtered(t *testing.T, vip netip.Addr, thin uint8, packet []byte) []byte {
 	prog := clientFilter([]netip.Addr{vip}, thin)
-	at := slices.Index(prog, forThisHost()[0]) // the library cannot run this extension
+	at := slices.Index(prog, rawtcp.ForThisHost()[0]) // the library cannot run this extension
 	prog[at] = bpf.LoadConstant{Dst: bpf.RegA}
 	vm, err := bpf.NewVM(prog)
 	if err != nil {
@@ -62,7 +63,7 @@ func TestOnlyHeadersAreCaptured(t *testing.T) {
 		if len(filtered(t, service.Addr(), 0, other)) > 0 {
 			t.Errorf("a packet to %s is captured", addrs[2])
 		}
-		if _, valid := parseSegment(segment(client, service, 7, flagSYN)); valid {
+		if _, valid := parseSegment(rawtcp.Segment(client, service, 7, 0, rawtcp.SYN)); valid {
 			t.Errorf("a probe of %v counts as a client", service)
 		}
 	}

@@ -1,0 +1,2 @@
+// Package rawtcp builds and splits the IP packets of TCP segments that bypass the kernel's TCP.
+package rawtcp
