@@ -47,6 +47,9 @@ type NodeStatus struct {
 	// its cluster worker was started: by address, route, rule, interface, firewall, sysctl,
 	// service.
 	Repairs map[string]int `json:"repairs,omitempty"`
+	// Released counts the connections of all clients.released events since the cluster worker was started: by
+	// released, unanswered, over_limit.
+	Released map[string]int `json:"released,omitempty"`
 	// Conditions are what this director knows to be wrong and not over.
 	Conditions []node.Condition `json:"conditions,omitempty"`
 	// Missing lists what this host lacks. It is derived from Conditions, see [MissingOf].

@@ -48,6 +48,8 @@ type Cluster struct {
 	PathChecks Value[bool]
 	// Heal are the heal lines: on or off. See Config.Heals.
 	Heal []ForInstances `json:",omitzero"`
+	// ReleaseClients are the release_clients lines: on or off. See ReleasesClients.
+	ReleaseClients []ForInstances `json:",omitzero"`
 	// Probes are the services that vip_probe lines name.
 	Probes []Value[netip.AddrPort]
 	// BGP is the bgp block, or nil.
@@ -114,6 +116,15 @@ func (c *Cluster) LeaseLost(instance string) string {
 
 // Fences says whether the host answers for the addresses of an instance only while it lives.
 func (c *Cluster) Fences(instance string) bool { return valueFor(c.Fence, instance, "on") != "off" }
+
+// ReleasesClients reports whether a move ends the TCP connections to an instance's VIPs at once. By default it does
+// only if the instance follows a primary. Other connections may survive if the VIP soon returns.
+func (c *Cluster) ReleasesClients(instance string, followsPrimary bool) bool {
+	if l := lineFor(c.ReleaseClients, instance); l != nil {
+		return l.Value == "on"
+	}
+	return followsPrimary
+}
 
 // DeadAfter is the interval of an instance that qualifies for fast takeover and has no
 // dead_interval line of its own. Use Config.Timing for a given instance.
@@ -185,6 +196,8 @@ func clusterRules() []rule {
 			set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Cluster.PathChecks })},
 		{block: G, keyword: "heal", args: anyWords, set: forInstances(
 			func(d *decoder) *[]ForInstances { return &d.cfg.Cluster.Heal }, "on", "off")},
+		{block: G, keyword: "release_clients", args: anyWords, set: forInstances(
+			func(d *decoder) *[]ForInstances { return &d.cfg.Cluster.ReleaseClients }, "on", "off")},
 		{block: G, keyword: "vip_probe", args: 2, set: addProbe},
 	}
 }
@@ -243,7 +256,7 @@ func forInstances(list func(*decoder) *[]ForInstances, values ...string) setter 
 // lists are the lines that may name instances, by their keyword.
 func (c *Cluster) lists() []clusterList {
 	return []clusterList{{"takeover", c.Takeover}, {"without_quorum", c.WithoutQuorum}, {"fence", c.Fence},
-		{"dead_interval", c.DeadIntervals}, {"heal", c.Heal}}
+		{"dead_interval", c.DeadIntervals}, {"heal", c.Heal}, {"release_clients", c.ReleaseClients}}
 }
 
 type clusterList struct {

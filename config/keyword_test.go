@@ -305,7 +305,7 @@ func TestRulesMatchTables(t *testing.T) {
 		"global_defs notify_script_timeout", "global_defs notify_in_order", " cluster", "cluster flows",
 		"cluster flows_wait", "cluster dead_interval", "cluster takeover", "cluster without_quorum",
 		"cluster peer", "cluster fence",
-		"cluster sign_adverts", "cluster mail", "cluster webhook", "cluster path_checks", "cluster heal", "cluster vip_probe",
+		"cluster sign_adverts", "cluster mail", "cluster webhook", "cluster path_checks", "cluster heal", "cluster release_clients", "cluster vip_probe",
 		"cluster bgp", "vrrp_instance preempt_below",
 		"vrrp_instance track_service",
 		"virtual_server flows", "virtual_server panic_threshold", "virtual_server slow_start", "virtual_server flap_damping",

@@ -84,6 +84,7 @@ const (
 	EventCheckUnreadable       = event.EventCheckUnreadable
 	EventCheckUp               = event.EventCheckUp
 	EventCheckWeight           = event.EventCheckWeight
+	EventClientsReleased       = event.EventClientsReleased
 	EventClockJumped           = event.EventClockJumped
 	EventClockSkewed           = event.EventClockSkewed
 	EventClusterGivenUp        = event.EventClusterGivenUp

@@ -11,6 +11,7 @@ import (
 
 	"quorate/agent/backup"
 	"quorate/agent/identity"
+	"quorate/agent/internal/keywords"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -106,18 +107,9 @@ func FormerID(r *api.Recovery, members []cluster.Member, joins cluster.Member) u
 func initialSchema(o InitOptions, content []cluster.Op) int {
 	version := rules.Initial(content)
 	if o.Backup != nil {
-		switch cfg := activeConfig(o.Backup, o.Name); {
-		case cfg == nil:
-		case cfg.Global.LVSExpireNoDest.Set:
-			return max(version, rules.ExpireNoDest)
-		case len(cfg.Cluster.Heal) > 0:
-			return max(version, rules.Heal)
-		case cfg.KeepsIfSilent():
-			return max(version, rules.KeepIfSilent)
-		case cfg.NewFeature() != "":
-			return max(version, rules.NewFeatures)
-		case cfg.Cluster.BGP != nil:
-			return max(version, rules.BGP)
+		if cfg := activeConfig(o.Backup, o.Name); cfg != nil {
+			need, _ := keywords.Schema(cfg)
+			version = max(version, need)
 		}
 	}
 	return version

@@ -118,6 +118,8 @@ var own = []family{
 		"how close this director's VIP lease came to expiring during the last minute; only with 'takeover quorum'"},
 	{"quorate_repairs_total", counter, "kind",
 		"number of times that clusterd undid a change made by another program"},
+	{"quorate_released_connections_total", counter, "result",
+		"connections to a VIP's former owner that this director has tried to release"},
 
 	{"quorate_flows_shared", gauge, "", "whether connection sync is enabled on this director"},
 	{"quorate_flows_joined", gauge, "", "whether this director is syncing connections with the other directors"},

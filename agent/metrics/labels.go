@@ -18,6 +18,8 @@ var transitionReasons = map[string][]string{
 
 var repairKinds = []string{"address", "firewall", "interface", "route", "rule", "service", "sysctl"}
 
+var releaseResults = []string{"over_limit", "released", "unanswered"}
+
 var flowDropReasons = []string{
 	"another director has newer information",
 	"another director has taken over the connections' VIP",

@@ -119,6 +119,9 @@ func (s *samples) node() {
 	for kind, many := range withZeros(n.Repairs, repairKinds) {
 		s.add("quorate_repairs_total", float64(many), kind)
 	}
+	for result, many := range withZeros(n.Released, releaseResults) {
+		s.add("quorate_released_connections_total", float64(many), result)
+	}
 }
 
 func (s *samples) instances() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"quorate/agent/internal/keywords"
 	"quorate/agent/rules"
 	"quorate/cluster"
 )
@@ -11,34 +12,17 @@ import (
 // neededSchema returns the store schema version that the push needs, and the feature that needs it.
 func (p *push) neededSchema() (version int, feature string) {
 	version, feature = rules.Needed(&p.gen), fmt.Sprintf("a configuration larger than %d MiB", cluster.MaxFileBytes>>20)
-	for _, cfg := range p.configs {
-		if cfg.Global.LVSExpireNoDest.Set {
-			return rules.ExpireNoDest, "lvs_expire_nodest_conn"
-		}
-	}
-	for _, cfg := range p.configs {
-		if len(cfg.Cluster.Heal) > 0 {
-			return rules.Heal, `the keyword "heal"`
-		}
-	}
-	for _, cfg := range p.configs {
-		if cfg.KeepsIfSilent() {
-			return rules.KeepIfSilent, "keep_if_silent"
-		}
-	}
 	localAS := map[int]bool{}
 	for _, cfg := range p.configs {
+		if need, name := keywords.Schema(cfg); need > version {
+			version, feature = need, name
+		}
 		if b := cfg.Cluster.BGP; b != nil && b.LocalAS.Set && len(b.ActiveActive) > 0 {
-			if localAS[b.LocalAS.V] = true; len(localAS) > 1 {
-				return rules.NewFeatures, "active_active with different values of local_as"
-			}
+			localAS[b.LocalAS.V] = true
 		}
-		if name := cfg.NewFeature(); name != "" {
-			return rules.NewFeatures, name
-		}
-		if cfg.Cluster.BGP != nil && version < rules.BGP {
-			version, feature = rules.BGP, "the bgp block"
-		}
+	}
+	if len(localAS) > 1 && version < rules.NewFeatures {
+		return rules.NewFeatures, "active_active with different values of local_as"
 	}
 	return version, feature
 }

@@ -18,9 +18,9 @@ import (
 // version, and asks Understood before it writes.
 const (
 	KeyVersion = "/rules"
-	Version    = 10
+	Version    = 11
 	// Baseline is the version that a new cluster starts with, and that an upgraded one moves to
-	// automatically. Versions 6 to 10 only allow large generations and new keywords, so the first push
+	// automatically. Versions 6 to 11 only allow large generations and new keywords, so the first push
 	// that needs one enables it: other clusters can still admit, and go back to, releases that know version 5.
 	Baseline = 5
 
@@ -36,6 +36,8 @@ const (
 	Heal = 9
 	// ExpireNoDest does the same for lvs_expire_nodest_conn.
 	ExpireNoDest = 10
+	// ReleaseClients does the same for that keyword.
+	ReleaseClients = 11
 )
 
 // ruled is the version that committed entries are judged by, 0: they are not.

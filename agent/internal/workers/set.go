@@ -42,6 +42,7 @@ type Set struct {
 	mu           sync.Mutex     // also guards the state of each worker
 	generation   int64          // what the workers should run; 0 if nothing
 	repairs      map[string]int // by kind of object; replaced on change, because statuses share it
+	released     map[string]int // connections by result; likewise
 	repaired     time.Time      // time of the last repair
 	repairEvents []string       // event kinds that reported repairs
 }
@@ -159,6 +160,7 @@ func (s *Set) Observe(name string, m supervisor.Message) Update {
 		e := *m.Entry
 		e.Node = cmp.Or(e.Node, s.self.Name())
 		s.countRepair(e)
+		s.countReleased(e)
 		if e.Event == node.EventConfigApplied && !e.First && e.Generation > 0 {
 			if local, _ := s.self.Gens.LocalConfig(); local != nil {
 				e.Facts.Case = node.CaseLocal
@@ -281,7 +283,7 @@ func (s *Set) Instances(name string) (list []node.InstanceStatus, alive bool) {
 func (s *Set) Describe(st *api.NodeStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st.Repairs, st.Conditions = s.repairs, s.repairConditions(st.Time)
+	st.Repairs, st.Released, st.Conditions = s.repairs, s.released, s.repairConditions(st.Time)
 	for _, w := range s.all {
 		st.Workers = append(st.Workers, w.status(st.Time))
 		st.Instances = append(st.Instances, w.report.Instances...)
@@ -293,6 +295,19 @@ func (s *Set) Describe(st *api.NodeStatus) {
 		st.Heard = append(st.Heard, w.report.Heard...)
 		st.Trackers = append(st.Trackers, w.report.Trackers...)
 	}
+}
+
+func (s *Set) countReleased(e node.Entry) {
+	if e.Event != node.EventClientsReleased {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sums := map[string]int{"released": e.Facts.Released, "unanswered": e.Facts.Unanswered, "over_limit": e.Facts.OverLimit}
+	for result, n := range s.released {
+		sums[result] += n
+	}
+	s.released = sums
 }
 
 // countRepair counts an entry that reports a reverted change on this host.

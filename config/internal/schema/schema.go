@@ -168,6 +168,7 @@ var extensions = map[string][2]string{
 	"peer":            {"ip", "none"},
 	"fence":           {"one on off", "on"},
 	"heal":            {"one on off", "on with automatic fast takeover"},
+	"release_clients": {"one on off", "on if the instance tracks a primary"},
 	"path_checks":     {"bool", "on"},
 	"sign_adverts":    {"bool", "off"},
 	"mail":            {"one each once", "once"},

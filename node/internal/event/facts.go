@@ -16,6 +16,10 @@ type Facts struct {
 	Restores int64 `json:"restores,omitempty"`
 	// Count is how many times in a row a worker has died.
 	Count int `json:"count,omitempty"`
+	// Released, Unanswered and OverLimit count the connections of clients.released.
+	Released   int `json:"released,omitempty"`
+	Unanswered int `json:"unanswered,omitempty"`
+	OverLimit  int `json:"over_limit,omitempty"`
 }
 
 // Cases of entries and conditions, besides those of package vrrp.

@@ -23,6 +23,7 @@ func Kinds() []EventKind {
 		"check.unreadable",
 		"check.up",
 		"check.weight",
+		"clients.released",
 		"clock.jumped",
 		"clock.skewed",
 		"cluster.given-up",

@@ -56,6 +56,8 @@ const (
 	EventCheckUp EventKind = "check.up"
 	// A health check changed the weight of a real server.
 	EventCheckWeight EventKind = "check.weight"
+	// After a move, the new owner has reset the connections that still waited for the former one.
+	EventClientsReleased EventKind = "clients.released"
 	// The system clock was stepped.
 	EventClockJumped EventKind = "clock.jumped"
 	// A director's clock differs from the clocks of the other directors.
