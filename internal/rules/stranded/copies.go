@@ -1,0 +1,154 @@
+package stranded
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+const (
+	// silentAfter is how long a notice counts as the director's present word.
+	silentAfter = 2*beat + 100*time.Millisecond
+	// forgetAfter is how long another director must have served a VIP until a silent one's list of it is dropped.
+	// That is longer than a release takes.
+	forgetAfter = time.Minute
+	// maxCopies is more than a cluster has directors. Each restart of one leaves a copy for a while.
+	maxCopies = 32
+)
+
+// listCopy is what one life of another director has published. A silent director's copy stays for as long as nobody
+// serves the VIP, because an operator may promote a database hours after a power loss.
+type listCopy struct {
+	member  string
+	life    uint64
+	heard   time.Duration
+	entries []entry
+	book    book
+	missing [pageCount]bool
+	next    uint8 // the page to ask for first, so that busy ones cannot starve the rest
+}
+
+func (c *listCopy) live(now time.Duration) bool { return now-c.heard < silentAfter }
+
+// entry returns the part about a VIP, or nil.
+func (c *listCopy) entry(a netip.Addr) *entry {
+	for k := range c.entries {
+		if c.entries[k].VIP == a {
+			return &c.entries[k]
+		}
+	}
+	return nil
+}
+
+// anyLive reports whether a director that is not silent has a certain role for a VIP.
+func (m *Machine) anyLive(a netip.Addr, is func(role) bool) bool {
+	return slices.ContainsFunc(m.copies, func(c *listCopy) bool {
+		e := c.entry(a)
+		return e != nil && c.live(m.now) && is(e.Role)
+	})
+}
+
+func (m *Machine) copyOf(member string, life uint64) *listCopy {
+	for _, c := range m.copies {
+		if c.member == member && c.life == life {
+			return c
+		}
+	}
+	return nil
+}
+
+func (m *Machine) hearNotice(ev Heard) {
+	n, valid := decodeNotice(ev.Data)
+	if !valid {
+		return
+	}
+	c := m.copyOf(ev.Member, n.Life)
+	if c == nil {
+		if len(m.copies) == maxCopies {
+			m.dropOldestCopy()
+		}
+		c = &listCopy{member: ev.Member, life: n.Life}
+		m.copies = append(m.copies, c)
+	}
+	c.heard, c.entries = m.now, n.VIPs
+	for p := range pageCount {
+		if n.sum(p) == 0 {
+			c.book.setPage(c.life, uint8(p), nil)
+		}
+		c.missing[p] = n.sum(p) != c.book.sums[p]
+	}
+	m.askForPages(c)
+}
+
+func (m *Machine) dropOldestCopy() {
+	oldest := 0
+	for k, c := range m.copies {
+		if c.heard < m.copies[oldest].heard {
+			oldest = k
+		}
+	}
+	m.copies = slices.Delete(m.copies, oldest, oldest+1)
+}
+
+// askForPages is not repeated after a loss, because the next notice has the same effect.
+func (m *Machine) askForPages(c *listCopy) {
+	var wanted []uint8
+	for k := range pageCount {
+		if p := c.next + uint8(k); c.missing[p] {
+			wanted = append(wanted, p)
+		}
+	}
+	if len(wanted) > 0 {
+		m.emit(Publish{topicFor(topicWant, c.life), encodeWant(m.life, wanted)})
+	}
+}
+
+// hearPages also takes the pages that another director has asked for.
+func (m *Machine) hearPages(ev Heard) {
+	life, pages, valid := decodePages(ev.Data)
+	c := m.copyOf(ev.Member, life)
+	if !valid || c == nil {
+		return
+	}
+	m.judgeRivals() // the notice before these pages may have changed that
+	progress := false
+	for _, p := range pages {
+		progress = progress || c.missing[p.number]
+		c.book.setPage(c.life, p.number, p.conns)
+		c.missing[p.number], c.next = false, p.number+1
+		m.offer(p.conns)
+	}
+	if progress && ev.Topic == topicFor(topicPages, m.life) {
+		m.askForPages(c)
+	}
+}
+
+// forgetSilent drops what silent directors have said about VIPs that no longer need it.
+func (m *Machine) forgetSilent() {
+	for _, v := range m.vips {
+		if !v.unrivalled && !m.anyLive(v.Addr, func(r role) bool { return r == serves }) {
+			v.lastUnserved = m.now
+		}
+	}
+	m.copies = slices.DeleteFunc(m.copies, func(c *listCopy) bool {
+		if c.live(m.now) {
+			return false
+		}
+		before := len(c.entries)
+		c.entries = slices.DeleteFunc(c.entries, func(e entry) bool {
+			v := m.byAddr[e.VIP]
+			return v == nil || !e.Lists && !e.Role.hasVIP() || m.now-max(v.lastUnserved, c.heard) > forgetAfter
+		})
+		if len(c.entries) < before {
+			c.dropUnlisted()
+		}
+		return len(c.entries) == 0
+	})
+}
+
+// dropUnlisted removes the connections of the VIPs that have no entry.
+func (c *listCopy) dropUnlisted() {
+	for p, conns := range c.book.pages {
+		c.book.setPage(c.life, uint8(p), slices.DeleteFunc(conns, func(o Conn) bool { return c.entry(o.VIP()) == nil }))
+	}
+}

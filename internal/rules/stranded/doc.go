@@ -1,0 +1,19 @@
+// Package stranded releases the clients that still wait on a VIP's former owner. The checker worker and the simulator
+// both drive its [Machine].
+//
+// A client that waits for a reply sends nothing, so it never learns that its server has gone. The new owner sends it
+// a TCP segment with wrong sequence numbers, a "tickle". The client answers with its true numbers (RFC 9293 3.10.7.4,
+// RFC 5961 4.2). The new owner's kernel does not know the connection, and resets it. A tickle does not harm a
+// connection that the owner has.
+//
+//	own.go       the owner lists its connections, and closes them once it has a successor
+//	notice.go    every director publishes its role for each VIP, and a checksum for each page of its list
+//	copies.go    the others fetch the pages that differ, and keep them when the director falls silent
+//	rivals.go    the new owner makes sure that no other director still has the VIP
+//	release.go   it tickles the clients, and counts the results
+//
+// The lists travel on the members' streams and stay in memory. They need neither quorum nor a store, and an external
+// etcd never sees a client's address.
+//
+// The driver sends a [Tick] at the deadline. It answers each action that names an answer.
+package stranded

@@ -1,0 +1,212 @@
+package stranded
+
+import (
+	"bytes"
+	"cmp"
+	"net/netip"
+	"strings"
+	"time"
+)
+
+// beat is the interval of notices, and the shortest one of scans.
+const beat = 500 * time.Millisecond
+
+// Machine is one director's part. It does nothing while its Site has no VIPs.
+type Machine struct {
+	life    uint64
+	now     time.Duration
+	out     []Action
+	stopped bool
+
+	marks     bool // see Site
+	vips      []*vip
+	byAddr    map[netip.Addr]*vip
+	standings Standings
+	present   Present
+
+	beatAt    time.Duration
+	changed   bool   // since the last notice
+	published []byte // the last notice
+	own       own
+	copies    []*listCopy
+	seeking   bool
+	release   release
+}
+
+// vip is the state of one VIP on this host.
+type vip struct {
+	VIP
+	standing Standing
+	present  bool
+	mac      MAC
+	tenure
+	rivalry
+}
+
+func (v *vip) held() bool { return v.standing.isMaster() && v.present }
+
+func (v *vip) role() role {
+	switch {
+	case v.unrivalled:
+		return serves
+	case v.held():
+		return holds
+	case v.standing == Standby:
+		return standby
+	}
+	return away
+}
+
+// New returns a Machine. life must differ from that of every other one, also of earlier ones.
+func New(life uint64) *Machine { return &Machine{life: life} }
+
+// Step takes one input. now never decreases.
+func (m *Machine) Step(now time.Duration, ev Event) {
+	if m.now = now; m.stopped {
+		return
+	}
+	switch ev := ev.(type) {
+	case Configure:
+		m.configure(ev.Site)
+	case Standings:
+		m.standings = ev
+		m.updateVIPs()
+	case Present:
+		m.present = ev
+		m.updateVIPs()
+	case Heard:
+		m.hear(ev)
+	case Counters:
+		m.own.count(ev)
+	case Scanned:
+		m.scanned(ev)
+	case Sought:
+		m.sought(ev)
+	case Answers:
+		m.release.hear(now, ev)
+	case Shutdown:
+		m.shutdown()
+		return
+	}
+	if len(m.vips) > 0 {
+		m.advance()
+	}
+}
+
+// advance does all that the state and the time call for.
+func (m *Machine) advance() {
+	isBeat := m.now >= m.beatAt
+	if isBeat {
+		m.beatAt = m.now + beat
+		m.readCounters()
+		m.forgetSilent()
+	}
+	m.judgeRivals()
+	m.yield()
+	m.advanceRelease()
+	m.startScans()
+	if isBeat || m.changed {
+		m.publish(isBeat)
+	}
+}
+
+// Ready returns what to do now, in order, and forgets it.
+func (m *Machine) Ready() []Action {
+	out := m.out
+	m.out = nil
+	return out
+}
+
+// Deadline returns when to call Step(now, Tick{}) next.
+func (m *Machine) Deadline() (time.Duration, bool) {
+	return min(m.beatAt, m.release.deadline(), m.nextSeek()), len(m.vips) > 0 && !m.stopped
+}
+
+func (m *Machine) emit(a Action) { m.out = append(m.out, a) }
+
+func (m *Machine) configure(s Site) {
+	was := m.byAddr
+	m.marks, m.vips, m.byAddr = s.marks, nil, map[netip.Addr]*vip{}
+	for _, setting := range s.VIPs {
+		v := was[setting.Addr]
+		if v == nil {
+			v = &vip{}
+			v.rescan() // sockets may be left from before a restart
+		}
+		v.VIP = setting
+		m.vips, m.byAddr[v.Addr] = append(m.vips, v), v
+	}
+	m.updateVIPs()
+	m.bind()
+	if len(m.vips) == 0 {
+		m.copies, m.release = nil, release{}
+	}
+}
+
+func (m *Machine) updateVIPs() {
+	moved := false
+	for _, v := range m.vips {
+		standing := m.standings[v.Addr]
+		mac, present := m.present[v.Addr]
+		if standing.isMaster() != v.standing.isMaster() || present != v.present {
+			v.rescan()
+			moved = true
+		}
+		v.standing, v.present, v.mac = standing, present, cmp.Or(mac, v.mac)
+	}
+	if m.changed = true; moved && m.marks {
+		m.bind()
+	}
+}
+
+func (m *Machine) hear(ev Heard) {
+	switch {
+	case len(m.vips) == 0:
+	case ev.Topic == topicNotice:
+		m.hearNotice(ev)
+	case ev.Topic == topicFor(topicWant, m.life):
+		if asker, pages, valid := decodeWant(ev.Data); valid {
+			m.emit(Publish{topicFor(topicPages, asker), encodePages(m.life, &m.own.book, pages)})
+		}
+	case strings.HasPrefix(ev.Topic, topicPages):
+		m.hearPages(ev)
+	}
+}
+
+// publish sends the notice if it has changed, or always.
+func (m *Machine) publish(always bool) {
+	var entries []entry
+	for _, v := range m.vips {
+		e := entry{VIP: v.Addr, Role: v.role(), Lists: v.lists(), Excess: v.unlisted}
+		if e.Role.hasVIP() || e.Lists {
+			e.MAC = v.mac[:]
+		}
+		if e.Role != away || e.Lists || e.Excess > 0 {
+			entries = append(entries, e)
+		}
+	}
+	data := encodeNotice(m.life, entries, &m.own.book)
+	if m.changed = false; always || !bytes.Equal(data, m.published) {
+		m.published = data
+		m.emit(Publish{topicNotice, data})
+	}
+}
+
+// shutdown cannot wait for a successor. It closes the connections if a backup is about to take over, which does not
+// hold for the VIP of a primary.
+func (m *Machine) shutdown() {
+	leaving := Services{}
+	for _, v := range m.vips {
+		hasSuccessor := m.anyLive(v.Addr, func(r role) bool { return r != away })
+		if !v.primary && hasSuccessor && (v.held() || v.lists() && !v.closed) {
+			leaving[v.Addr] = v.VIP
+		}
+		v.standing, v.unrivalled = Away, false
+	}
+	if m.stopped = true; len(m.vips) > 0 {
+		m.publish(false)
+	}
+	if len(leaving) > 0 {
+		m.emit(Close{leaving})
+	}
+}

@@ -1,0 +1,27 @@
+package stranded
+
+import (
+	"fmt"
+
+	"quorate/node"
+)
+
+// Entry returns the report as an event of the journal.
+func (r Report) Entry() node.Entry {
+	detail := "reset " + connections(r.Released) + " to the former owner, so that the clients can reconnect"
+	if r.Unanswered > 0 {
+		detail += "; could not reset " + connections(r.Unanswered) + ", whose clients have gone or are behind a strict firewall"
+	}
+	if r.OverLimit > 0 {
+		detail += fmt.Sprintf("; did not know %s beyond the limit of %d", connections(r.OverLimit), MaxConns)
+	}
+	return node.Entry{Event: node.EventClientsReleased, Instance: r.Instance, Detail: detail,
+		Facts: node.Facts{Released: r.Released, Unanswered: r.Unanswered, OverLimit: r.OverLimit}}
+}
+
+func connections(n int) string {
+	if n == 1 {
+		return "1 connection"
+	}
+	return fmt.Sprintf("%d connections", n)
+}

@@ -1,0 +1,127 @@
+package stranded
+
+import (
+	"net/netip"
+	"slices"
+
+	"quorate/config"
+)
+
+// MaxVIPs keeps a notice within the size of one message.
+const MaxVIPs = 256
+
+// Site is what a configuration says about releasing clients.
+type Site struct {
+	VIPs []VIP
+	// Omitted counts the VIPs beyond MaxVIPs.
+	Omitted int
+	// marks says that LVS chooses connections by firewall mark, so that any port may belong to it.
+	marks bool
+}
+
+// VIP is an address whose clients are released.
+type VIP struct {
+	Addr     netip.Addr
+	Instance string
+	primary  bool     // it moves only when another host becomes the primary
+	balanced []uint16 // the TCP ports of LVS; 0 stands for all
+}
+
+// SiteOf returns the VIPs of the instances with release_clients. A link-local VIP is left out, because its clients'
+// addresses do not say which link they are on.
+func SiteOf(c *config.Config) (s Site) {
+	if len(c.Cluster.ReleaseClients) == 0 && len(c.Primaries()) == 0 {
+		return s
+	}
+	following, seen := primaryFollowers(c), map[netip.Addr]bool{}
+	for _, in := range c.Instances {
+		if !c.Cluster.ReleasesClients(in.Name, following[in.Name]) {
+			continue
+		}
+		for _, v := range in.Addresses() {
+			a := v.Prefix.Addr()
+			switch {
+			case seen[a] || a.Is6() && a.IsLinkLocalUnicast():
+			case len(s.VIPs) == MaxVIPs:
+				s.Omitted++
+			default:
+				s.VIPs = append(s.VIPs, VIP{a, in.Name, following[in.Name], balancedPorts(c, a)})
+			}
+			seen[a] = true
+		}
+	}
+	s.marks = usesMarks(c)
+	return s
+}
+
+// Addrs returns the addresses of the VIPs.
+func (s Site) Addrs() (list []netip.Addr) {
+	for _, v := range s.VIPs {
+		list = append(list, v.Addr)
+	}
+	return list
+}
+
+// primaryFollowers returns the instances that can be MASTER only while a "primary" script passes.
+func primaryFollowers(c *config.Config) map[string]bool {
+	required := func(t config.Track) bool {
+		return slices.ContainsFunc(c.Scripts, func(s *config.Script) bool {
+			weighted := t.Weight.V != 0 || !t.Weight.Set && s.Weight.V != 0
+			reversed := t.Reverse || s.Reverse && !t.NoReverse
+			return s.Name == t.Name && s.Primary.V && !weighted && !reversed
+		})
+	}
+	names := map[string]bool{}
+	for _, in := range c.Instances {
+		names[in.Name] = slices.ContainsFunc(in.TrackScripts, required)
+	}
+	for _, g := range c.SyncGroups {
+		follows := slices.ContainsFunc(g.TrackScripts, required) ||
+			slices.ContainsFunc(g.Members, func(m config.Value[string]) bool { return names[m.V] })
+		for _, m := range g.Members {
+			names[m.V] = follows
+		}
+	}
+	return names
+}
+
+// entriesOf returns the addresses and marks of a virtual server.
+func entriesOf(c *config.Config, v *config.VirtualServer) []config.GroupEntry {
+	for _, g := range c.ServerGroups {
+		if v.Group.Set && g.Name == v.Group.V {
+			return g.Entries
+		}
+	}
+	return []config.GroupEntry{{First: v.Addr.V, Last: v.Addr.V, Port: v.Port.V, FWMark: int64(v.FWMark.V)}}
+}
+
+func balancedPorts(c *config.Config, a netip.Addr) (ports []uint16) {
+	for _, v := range c.VirtualServers {
+		for _, e := range entriesOf(c, v) {
+			if v.Protocol.V == "TCP" && e.First.Compare(a) <= 0 && a.Compare(e.Last) <= 0 {
+				ports = append(ports, uint16(e.Port))
+			}
+		}
+	}
+	return ports
+}
+
+func usesMarks(c *config.Config) bool {
+	return slices.ContainsFunc(c.VirtualServers, func(v *config.VirtualServer) bool {
+		return slices.ContainsFunc(entriesOf(c, v), func(e config.GroupEntry) bool { return e.FWMark != 0 })
+	})
+}
+
+// Services are some VIPs, without the ports that LVS balances. A director that is also a real server has sockets on
+// those ports, and their connections survive a move.
+type Services map[netip.Addr]VIP
+
+// Has reports whether a local address and port is one of the services.
+func (s Services) Has(local netip.AddrPort) bool {
+	v, is := s[local.Addr()]
+	return is && v.serves(local.Port())
+}
+
+func (v VIP) serves(port uint16) bool {
+	return !slices.Contains(v.balanced, port) && !slices.Contains(v.balanced, 0)
+}
