@@ -75,6 +75,14 @@ type Notified struct {
 	Refusal                 checker.Refusal
 }
 
+// Unfinished reports whether a notify script for a subject's present state is waiting or running.
+func (s *Scripts) Unfinished(subject string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := s.queues[subject]
+	return q != nil && q.unfinished()
+}
+
 // SetNotifyTimeout sets notify_script_timeout for scripts that start from now on. 0 means no limit.
 func (s *Scripts) SetNotifyTimeout(d time.Duration) {
 	s.mu.Lock()

@@ -1,6 +1,7 @@
 package rtnetlink
 
 import (
+	"net/netip"
 	"time"
 
 	"quorate/node/host/clock"
@@ -59,6 +60,13 @@ func (q *Installer) DelayAnnouncements(ready <-chan struct{}, limit time.Duratio
 		case <-time.After(time.Until(end)):
 		}
 	}
+}
+
+// Unannounced reports whether an address has yet to be added or announced.
+func (q *Installer) Unannounced(a netip.Addr) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.schedule.Awaits(a)
 }
 
 // Announced returns the number of announcements sent.

@@ -9,6 +9,7 @@ import (
 	"quorate/config"
 	"quorate/internal/program/control"
 	"quorate/internal/rules/pathcheck"
+	"quorate/internal/rules/stranded"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/announce"
@@ -135,6 +136,8 @@ func (w *worker) Message(m supervisor.Message) {
 		})
 	case m.Kind == supervisor.KindState && m.Topic == pathcheck.Topic:
 		w.loop.Post(pathcheck.Heard{Member: m.Member, Data: m.Data})
+	case m.Kind == supervisor.KindState && stranded.Owns(m.Topic):
+		w.releaser.Load().Hear(stranded.Heard{Member: m.Member, Topic: m.Topic, Data: m.Data})
 	case m.Kind == supervisor.KindState:
 		w.loop.Post(node.Published{Member: m.Member, Topic: m.Topic, Data: m.Data})
 	case m.Kind == supervisor.KindCaught:

@@ -21,6 +21,7 @@ import (
 	"quorate/node/host/internal/ipvstable"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/reach"
+	"quorate/node/host/internal/releaser"
 	"quorate/node/host/internal/report"
 	"quorate/node/host/internal/syncjournal"
 	"quorate/node/host/internal/syncpipe"
@@ -54,7 +55,8 @@ type worker struct {
 
 	prober     *prober
 	table      *ipvstable.Queue
-	sync       *syncpipe.Manager // nil without a cluster
+	sync       *syncpipe.Manager                 // nil without a cluster
+	releaser   atomic.Pointer[releaser.Releaser] // nil until the first VIP with release_clients
 	vips       vips
 	path       dataPath
 	fitness    fitnessReport
@@ -172,6 +174,7 @@ func (w *worker) Configure(c *config.Config) {
 	w.prober.sources = probe.NewSources(c)
 	w.watchVIPs(c)
 	w.configurePath(c)
+	w.configureRelease(c)
 	w.syncSuspended(func(ev node.Event) { w.machine.Step(clock.Instant(), ev) })
 	w.configureBGP(c)
 }
@@ -195,6 +198,7 @@ func (w *worker) Conditions(now time.Duration) []node.Condition {
 // Stopping prepares for the machine's shutdown.
 func (w *worker) Stopping() {
 	w.withdrawRoutes()
+	w.releaser.Load().Shutdown()
 	if w.programs {
 		w.markProgrammed(false)
 	}
@@ -205,6 +209,7 @@ func (w *worker) Stopping() {
 // Stopped waits for queued work and releases the worker's resources.
 func (w *worker) Stopped() {
 	w.closeRoutes()
+	w.releaser.Load().Wait()
 	w.prober.batch.Close()
 	w.notifiers.Close()
 	if w.sync != nil {

@@ -108,6 +108,11 @@ func (n *Schedule) Announce(p Target) {
 	a.left = min(a.left+1, maxAnnounce)
 }
 
+// Awaits reports whether an address still waits for the first announcement of a burst.
+func (n *Schedule) Awaits(addr netip.Addr) bool {
+	return slices.ContainsFunc(n.ring, func(a *announcement) bool { return a.Key.Addr == addr && a.left > 0 && !a.sent })
+}
+
 // Seek queues one probe for an address that this host does not hold.
 func (n *Schedule) Seek(p Target) { n.seeks = append(n.seeks, p) }
 
@@ -180,8 +185,9 @@ func (n *Schedule) nextAnnouncements(now time.Duration, ready func(Address) bool
 		}
 		*at = now + interval
 		if !a.sent && a.Key.Addr.Is4() {
-			a.sent, n.begun = true, append(n.begun, a.Target)
+			n.begun = append(n.begun, a.Target)
 		}
+		a.sent = true
 		out = append(out, a.Target)
 		if a.left--; a.left > 0 {
 			again = append(again, a)

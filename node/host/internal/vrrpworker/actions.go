@@ -165,6 +165,9 @@ func (w *worker) AfterStep() {
 		w.install.AfterQueued(w.notifiers.Hold(w.notices))
 		w.notices = nil
 	}
+	if w.standings.outdated {
+		w.readStandings()
+	}
 	for len(w.notListening) > 0 {
 		ev := w.notListening[0]
 		w.notListening = w.notListening[1:]
@@ -181,6 +184,7 @@ func (w *worker) Reported(en node.Entry) {
 	if w.loop.Current() != nil {
 		w.snmp.Trap(&w.loop.Current().Global, keepalived.VRRPTrap(w.loop.Current(), en))
 	}
+	w.standings.outdated = len(w.standings.site.VIPs) > 0
 	if en.Event != node.EventVRRPMaster {
 		return
 	}

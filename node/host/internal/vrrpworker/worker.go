@@ -86,6 +86,7 @@ type worker struct {
 
 	bfd        *bfd.Sessions
 	verdicts   numbers.Board
+	standings  standings
 	trackers   loop.Task
 	stoppers   stoppers
 	unrunnable unrunnable
@@ -288,6 +289,7 @@ func (w *worker) Configure(c *config.Config) {
 	w.vips.Store(frame.VirtualAddresses(c)) // before BFD chooses its source address
 	w.bfd.ConfigureBGP(c.Cluster.BGP)
 	w.poller.Configure(c)
+	w.configureStandings(c)
 	w.watchStoppers(c)
 	w.watchUnrunnable(c)
 	w.loop.AdaptTimers(c)
