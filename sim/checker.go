@@ -55,6 +55,7 @@ func (d *daemon) configureWorker(ev node.Configure) {
 		return
 	}
 	defer d.configurePaths(ev.Config)
+	defer d.configureRelease(ev.Config)
 	if d.checks == nil {
 		if len(ev.Config.VirtualServers) == 0 && len(d.kept.Keys)+len(d.applied.Checkpoint) == 0 && !d.hasBGP() {
 			d.proc.unserved = ev
@@ -80,7 +81,7 @@ func (d *daemon) endWorker() {
 	}
 	d.checks = nil
 	if d.proc != nil {
-		d.proc.paths = nil
+		d.proc.paths, d.proc.releaser = nil, nil
 	}
 }
 

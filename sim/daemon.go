@@ -40,6 +40,7 @@ type daemon struct {
 	timer         sched.Timer // proc's deadline
 	ran           bool        // a process was started once
 	resumeOnThaw  bool        // the process continues when the host pause ends
+	releasers     uint64      // started so far
 	stores, lives uint64      // store and connection sync members started so far
 	knew          int         // checker workers that inherited failed checks
 
@@ -110,6 +111,7 @@ type process struct {
 	unserved node.Configure
 
 	paths    *pathWorker // nil until it is needed, and while the checker worker is down
+	releaser *releaser   // likewise
 	healer   *healer
 	surveyed fitness.Report // the checker worker's findings about real servers
 
@@ -277,6 +279,7 @@ func withoutVMAC(c *config.Config) *config.Config {
 func (d *daemon) stop() {
 	d.feed(node.Shutdown{})
 	d.withdrawRoutes()
+	d.releaser().shutdown()
 	d.feedWorker(node.Shutdown{})
 	if d.store != nil {
 		d.store.Feed(replica.Close{}) // a leader hands over
@@ -390,6 +393,7 @@ func (d *daemon) feed(ev node.Event) {
 	d.w.check.Idle(d.view)
 	d.alive = d.k.Mono()
 	d.flushARP(p)
+	d.releaser().look()
 	if d.proc == p {
 		d.arm(p)
 	}

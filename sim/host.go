@@ -182,6 +182,7 @@ func (h userspace) SawSegment(f *wire.Frame) {
 	if p := h.d.paths(); p != nil {
 		p.capture(f)
 	}
+	h.d.releaser().capture(f)
 }
 
 func (h userspace) Advert(n *kernel.NIC, p vrrp.Packet) {
@@ -215,6 +216,7 @@ func (h userspace) Announced(vip netip.Addr) {
 
 func (h userspace) Claimed(n *kernel.NIC, addr netip.Addr, mac wire.MAC, packet string) {
 	h.d.claimed(n, claim{packet, addr, mac})
+	h.d.releaser().claimed(addr, mac)
 }
 
 // NeighbourChanged logs a client's entries for VIPs.
@@ -237,6 +239,7 @@ func (h userspace) AddressesChanged(n *kernel.NIC, routesDropped bool) {
 		h.d.feed(node.PathsChanged{})
 	}
 	h.w.check.Look()
+	h.w.watchWaiters()
 	h.d.tellMoving(false, false)
 	h.d.tellPresent()
 }

@@ -70,6 +70,7 @@ func (h *Host) startLoad(vip netip.Addr, port uint16, every time.Duration, keep 
 
 func (l *load) tick() {
 	l.observe()
+	l.h.wait(l.vip)
 	if l.h.k.On() && l.held != nil {
 		l.held[l.turn].ask()
 		l.turn = (l.turn + 1) % len(l.held)

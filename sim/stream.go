@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/cluster/replica"
+	"quorate/internal/rules/stranded"
 	"quorate/node"
 	"quorate/sim/internal/store"
 	"quorate/sim/wire"
@@ -78,6 +79,8 @@ func (d *daemon) inputStream(from netip.Addr, b []byte) {
 		d.testify(o, data)
 	case topic == topicTestimony:
 		d.testified(o, data)
+	case stranded.Owns(topic):
+		d.releaser().post(0, stranded.Heard{Member: o.Name, Topic: topic, Data: slices.Clone(data)})
 	case d.checks != nil:
 		d.feedWorker(node.Published{Member: o.Name, Topic: topic, Data: slices.Clone(data)})
 	}

@@ -69,6 +69,7 @@ type World struct {
 	spread   map[string]time.Duration
 	orders   []node.VIPOrder // that count, see Move
 	healings []healed
+	waiters  []*waiter
 	forecast []directors.Move // of the last Move
 	// activations and faults are recorded for comparisons with plain VRRP, see baseline.go.
 	activations []activation

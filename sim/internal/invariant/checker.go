@@ -23,7 +23,7 @@ type Checker struct {
 	routes routeState
 	conns  connState
 
-	violations [needed + 1]int // by the number of the invariant
+	violations [spared + 1]int // by the number of the invariant
 	apart      int             // times that two hosts held a VIP without hearing each other
 }
 
@@ -33,7 +33,7 @@ func New(world World, hosts []*Host) *Checker {
 		conns: connState{byKey: map[[2]netip.AddrPort]*conn{}, coverage: map[string]int{}}}
 }
 
-// The safety invariants, S1 to S10.
+// The safety invariants, S1 to S11.
 const (
 	exclusive = iota + 1
 	leased
@@ -45,6 +45,7 @@ const (
 	served
 	sticky
 	needed
+	spared
 )
 
 func (j *Checker) violate(invariant int, format string, args ...any) {
@@ -55,6 +56,11 @@ func (j *Checker) violate(invariant int, format string, args ...any) {
 // NeedlessFailover reports a violation of S10.
 func (j *Checker) NeedlessFailover(instance, from string) {
 	j.violate(needed, "an automatic failover has taken %s from %s, whose clients were served", instance, from)
+}
+
+// NeedlessRelease reports a violation of S11.
+func (j *Checker) NeedlessRelease(by string, vip netip.Addr, owner string) {
+	j.violate(spared, "%s has ended a connection to %v that %s could still serve", by, vip, owner)
 }
 
 // OwnerCoverage counts the split brains so far.
@@ -103,6 +109,9 @@ func (j *Checker) Check(withS1, withLiveness bool, lastElection time.Duration) (
 	j.checkRoutes(&r)
 	if j.violations[needed] > 0 {
 		j.tally(&r, needed, "automatic failover")
+	}
+	if j.violations[spared] > 0 {
+		j.tally(&r, spared, "released clients")
 	}
 	if withLiveness {
 		j.checkLiveness(&r)

@@ -10,6 +10,7 @@
 //	S8, L3       BGP routes           routes.go
 //	S9           one server each      conns.go
 //	S10          automatic failover   sim/healer.go
+//	S11          released clients     sim/waiter.go
 //
 // The checks cannot change the world. They see it through [kernel.View] and the interfaces in view.go,
 // and their only outputs are journal entries and timers. Ownership is taken from the kernels, never
@@ -49,6 +50,8 @@
 //   - S9: A connection to an active-active VIP keeps its real server, except in the cases below. Directors
 //     with the same real servers and weights have the same mh hash table.
 //   - S10: No automatic failover takes a VIP from an owner that has served every TCP client for 12 s.
+//   - S11: release_clients ends no connection of a working owner that the releasing director can reach by ARP.
+//     A running director closes its connections only after another one has had the VIP.
 //   - L1: Each VIP configured on a reachable director has exactly one owner, and the clients' ARP and ND
 //     entries point to that owner. No director holds a VIP that is not in its configuration. If a majority
 //     of the members can reach each other, they have a leader, have applied the same log and run the active

@@ -88,6 +88,7 @@ type Kernel struct {
 	port        uint16                   // the last ephemeral port
 	clusterPort bool                     // is open
 	clusterSeq  uint32
+	local       localService
 
 	lvs *ipvsState // nil until first used
 }
@@ -111,7 +112,7 @@ func (nw *Network) Attach(c Config, user Userspace) *Kernel {
 // Boot starts the kernel with only its own addresses.
 func (k *Kernel) Boot() {
 	k.on, k.drops, k.ipID = true, map[string]uint64{}, 0
-	k.noResets = nil
+	k.noResets, k.local.accepted = nil, nil
 	k.refused, k.paths, k.lvs, k.dials, k.localRoutes = nil, nil, nil, nil, nil
 	k.fence = fence{wait: k.fence.wait + 1}
 	for _, n := range k.nics {

@@ -155,6 +155,8 @@ func (c *Conn) input(t wire.TCP, data []byte) {
 		c.Close(Result{Detail: "connection reset"})
 	case t.Flags&wire.RST != 0:
 		c.Close(refused)
+	case t.Flags&wire.SYN != 0 && c.connected && c.Remote.Port() == LocalPort: // RFC 5961 4.2
+		c.Send(wire.TCP{Seq: 1, Ack: 1, Flags: wire.ACK}, nil)
 	case t.Flags&(wire.SYN|wire.ACK) == wire.SYN|wire.ACK && !c.connected:
 		c.connected = true
 		switch {
@@ -195,6 +197,9 @@ func (k *Kernel) inputTCP(n *NIC, f *wire.Frame) {
 	to, from := netip.AddrPortFrom(f.IP.Dst, t.Dst), netip.AddrPortFrom(f.IP.Src, t.Src)
 	if d := k.dials[to]; d != nil && d.Remote == from {
 		d.input(t, data)
+		return
+	}
+	if k.inputLocal(to, from, t) {
 		return
 	}
 	state := ServerRefuse

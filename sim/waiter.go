@@ -1,0 +1,131 @@
+package sim
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/sim/internal/kernel"
+	"quorate/sim/wire"
+)
+
+// waiter is a client's connection to a VIP with release_clients. It sends nothing, and reconnects after an error. It
+// also has the facts for invariant S11.
+type waiter struct {
+	h    *Host
+	vip  netip.Addr
+	conn *kernel.Conn // nil if there is none
+	// server has accepted the connection; nil before that.
+	server *daemon
+	// doubted is when the server last was no evident owner, and succeeded whether another director has had the VIP.
+	doubted   time.Duration
+	succeeded bool
+	holders   map[*daemon]time.Duration // since when each other director has the VIP
+}
+
+const (
+	waiterLook = 50 * time.Millisecond
+	// slowNetwork is the delay from which an answer to a probe may be late.
+	slowNetwork = 50 * time.Millisecond
+)
+
+// wait gives a client a waiter for a VIP, once a director releases its clients.
+func (h *Host) wait(vip netip.Addr) {
+	w := h.w
+	releases := func(d *daemon) bool { return d.releaser() != nil && slices.Contains(d.releaser().site.Addrs(), vip) }
+	has := slices.ContainsFunc(w.waiters, func(o *waiter) bool { return o.h == h && o.vip == vip })
+	if !has && vip.Is4() && slices.ContainsFunc(w.members, releases) {
+		c := &waiter{h: h, vip: vip, holders: map[*daemon]time.Duration{}}
+		w.waiters = append(w.waiters, c)
+		c.tick()
+	}
+}
+
+func (c *waiter) tick() {
+	c.h.w.after(waiterLook, c.tick)
+	if c.look(); !c.h.k.On() || c.conn != nil && c.conn.Open() {
+		return
+	}
+	c.server, c.succeeded = nil, false
+	c.conn = c.h.k.Dial(kernel.Dialer{Remote: netip.AddrPortFrom(c.vip, kernel.LocalPort), Timeout: Patience, Stream: c,
+		Done: func(r kernel.Result) {
+			if c.server != nil {
+				c.h.w.note(c.h.Name, EventClient, "the idle connection to "+c.server.Name+" has ended: "+r.Detail)
+				c.server = nil
+			}
+		}})
+}
+
+// Connected implements kernel.Stream.
+func (c *waiter) Connected() {
+	for _, d := range c.h.w.members {
+		if slices.Contains(d.k.Sockets(), c.conn.Ends()) {
+			c.server = d
+		}
+	}
+	c.look()
+}
+
+// Received implements kernel.Stream.
+func (*waiter) Received(uint32, string) {}
+
+func (w *World) watchWaiters() {
+	for _, c := range w.waiters {
+		c.look()
+	}
+}
+
+// look updates the facts from the kernels and the network.
+func (c *waiter) look() {
+	w, s := c.h.w, c.server
+	evident := s != nil && s.works() && s.releaser() != nil && s.k.Holds(c.vip) && (worldView{w}).MaxDelay() < slowNetwork
+	for _, d := range w.members {
+		if !d.k.Local(c.vip) {
+			delete(c.holders, d)
+			continue
+		}
+		if _, known := c.holders[d]; !known {
+			c.holders[d] = w.Now()
+		}
+		if s != nil && d != s {
+			c.succeeded, evident = true, evident && answersARP(s, d, c.vip)
+		}
+	}
+	if !evident {
+		c.doubted = w.Now()
+	}
+}
+
+// answersARP reports whether one director certainly gets the other's answer to a probe.
+func answersARP(a, b *daemon, vip netip.Addr) bool {
+	segment, _ := a.k.SegmentTo(vip)
+	passes := func(from, to *daemon) bool {
+		return from.k.Reaches(to.k.View, segment, wire.ClassARP) && !from.k.Lossy(to.k.View, segment, wire.ClassARP)
+	}
+	return passes(a, b) && passes(b, a)
+}
+
+func (w *World) waiterOf(s kernel.Socket) *waiter {
+	for _, c := range w.waiters {
+		if c.server != nil && c.conn.Ends() == s {
+			c.look()
+			return c
+		}
+	}
+	return nil
+}
+
+// judgeTickle checks S11 for a director that is about to draw a connection to itself.
+func (w *World) judgeTickle(by *daemon, s kernel.Socket) {
+	if c := w.waiterOf(s); c != nil && c.server != by && c.doubted < c.holders[by] &&
+		slices.Contains(c.server.k.Sockets(), s) {
+		w.check.NeedlessRelease(by.Name, c.vip, c.server.Name)
+	}
+}
+
+// judgeClose checks S11 for a director that is about to close its own connection.
+func (w *World) judgeClose(by *daemon, s kernel.Socket) {
+	if c := w.waiterOf(s); c != nil && !c.succeeded {
+		w.check.NeedlessRelease(by.Name, c.vip, by.Name)
+	}
+}
