@@ -37,7 +37,8 @@ const (
 	withVMAC      trait = "vmac"
 	withGroup     trait = "group"
 	withNotify    trait = "notify"
-	vipAsSource   trait = "source" // the kernel prefers a VIP as the source towards the other members and etcd
+	withRelease   trait = "release" // release_clients on
+	vipAsSource   trait = "source"  // the kernel prefers a VIP as the source towards the other members and etcd
 
 	builtInCheck trait = "builtin" // instead of a script
 	onPrimary    trait = "primary" // built-in checks, one of which passes on one director only
@@ -50,7 +51,7 @@ var properties = [...][]trait{
 	{ipv4Only, ipv6Only, dualStack},
 	{"", onRaft, onEtcd},
 	{"", withLeases}, {"", withNopreempt}, {"", withUnicast}, {"", withVMAC}, {"", withGroup}, {"", withNotify},
-	{"", builtInCheck, onPrimary}, {"", vipAsSource},
+	{"", builtInCheck, onPrimary}, {"", vipAsSource}, {"", withRelease},
 }
 
 // A combination has one trait of each property.
@@ -85,7 +86,7 @@ func parseCombination(name string) (c combination) {
 // valid reports whether the manual allows the combination.
 func (c combination) valid() bool {
 	if c.has(standalonePair) {
-		return !c.has(onRaft, onEtcd, withLeases, vipAsSource, bgpVIP, activeActive, anycastVIP)
+		return !c.has(onRaft, onEtcd, withLeases, withRelease, vipAsSource, bgpVIP, activeActive, anycastVIP)
 	}
 	if c.has(vipAsSource) && c.has(bgpVIP) { // a routed VIP is not in the members' subnet
 		return false

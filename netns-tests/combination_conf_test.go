@@ -179,6 +179,9 @@ func (s *combinedSite) renderCluster(line func(string, ...any), f siteFile) {
 			}
 		}
 	}
+	if s.has(withRelease) {
+		line(" release_clients on")
+	}
 	if s.has(withLeases) {
 		line(" takeover quorum")
 	}

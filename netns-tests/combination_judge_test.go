@@ -356,7 +356,29 @@ func (j *siteJudge) judgeCause(v siteVIP, want []truth) {
 // keepsConnections reports whether the manual promises that connections survive a move.
 func (j *siteJudge) keepsConnections(v siteVIP) bool { return v.balanced && !j.has(standalonePair) }
 
+// releases reports whether the manual promises that a move resets the connections that wait.
+func (j *siteJudge) releases(v siteVIP) bool {
+	return j.has(withRelease, onPrimary) && clustered(j.combination) && v.instance != "" && !v.balanced
+}
+
+// judgeRelease looks at the client's kernel, because a request would end the connection anyway.
+func (j *siteJudge) judgeRelease(v siteVIP) {
+	var ends []string
+	for _, c := range j.held[v] {
+		ends = append(ends, "src "+c.LocalAddr().String())
+	}
+	err := poll.Until(j.ctx, releaseLimit*patience, "the clients are released", poll.Empty(func() string {
+		return strings.Join(j.sockets("client", strings.Join(ends, " or ")), "")
+	}))
+	if err != nil {
+		j.violated("%v", err)
+	}
+}
+
 func (j *siteJudge) judgeConnections(v siteVIP, p promise, moved bool) {
+	if moved && j.releases(v) && len(j.held[v]) > 0 {
+		j.judgeRelease(v)
+	}
 	if p.breaks || (moved || p.outage == siteSettles) && !j.keepsConnections(v) {
 		return
 	}
@@ -374,7 +396,7 @@ func (j *siteJudge) reopen() {
 			j.violated("%v", err)
 		}
 	}
-	if j.needsIPVS() {
+	if j.needsIPVS() || slices.ContainsFunc(j.vips(), j.releases) {
 		time.Sleep(time.Second)
 	}
 }

@@ -24,11 +24,11 @@ const (
 
 // shortCombinations are the cases outside a soak. No actions means all.
 var shortCombinations = map[string]string{
-	"witness-plain-ipv4-raft-leases-nopreempt-unicast-notify": "",
-	"trio-bgp-dual-raft-vmac-group-builtin":                   "session-loss,upgrade,restart-bgp,reboot,drain,power-loss,failover",
-	"pair-anycast-ipv4-raft-primary":                          "switchover,restart-vrrp,push",
-	"pair-plain-ipv6-raft":                                    "wrong-mtu",
-	"pair-lvs-dual-raft":                                      "upgrade,power-loss,drain",
+	"witness-plain-ipv4-raft-leases-nopreempt-unicast-notify-release": "",
+	"trio-bgp-dual-raft-vmac-group-builtin":                           "session-loss,upgrade,restart-bgp,reboot,drain,power-loss,failover",
+	"pair-anycast-ipv4-raft-primary":                                  "switchover,restart-vrrp,push",
+	"pair-plain-ipv6-raft":                                            "wrong-mtu",
+	"pair-lvs-dual-raft-release":                                      "upgrade,power-loss,drain",
 }
 
 // Sites that combine features take actions in random order, and clients judge the outcome. See README.md.

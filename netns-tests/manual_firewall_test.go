@@ -49,8 +49,8 @@ func (f manualFirewall) commands(t *testing.T) string {
 	return string(found[1])
 }
 
-// play opens the closed firewalls of a pair with the page's commands.
-func (f manualFirewall) play(t *testing.T) {
+// openAndServe opens the closed firewalls of a pair with the page's commands.
+func (f manualFirewall) openAndServe(t *testing.T) {
 	testenv.NeedRoot(t)
 	testenv.Need(t, "ping")
 	commands := f.commands(t)

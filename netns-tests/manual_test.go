@@ -48,7 +48,7 @@ func TestManual(t *testing.T) {
 		if name := "docs-install.md-" + f.name; strings.Contains(name, *somePages) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				f.play(t)
+				f.openAndServe(t)
 			})
 		}
 	}

@@ -63,7 +63,7 @@ func buildReleases(dir string) {
 	if selected("TestUpgradeFromRelease") {
 		commits = append(commits, rollingFrom()...)
 	}
-	if selected("TestSyncInMixedPairWithLastRelease") {
+	if selected("TestSyncInMixedPairWithLastRelease") || selected("TestWaitingClientsWithLastRelease") {
 		commits = append(commits, lastRelease)
 	}
 	if selected("TestSyncInMixedPairWithFourthRelease") {
@@ -293,8 +293,8 @@ func upgradeFrom(t *testing.T, release string) {
 			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, routed), 7, "support the bgp block", "d1")
 		}
 		if h != "d1" && release == thirdRelease {
-			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, w.example("nginx.conf")), 7,
-				"HTTP_GET in a vrrp_script", "d1")
+			checked := w.write("checked.conf", text+"vrrp_script web {\n HTTP_GET {\n url {\n path /\n }\n }\n}\n")
+			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, checked), 7, "HTTP_GET in a vrrp_script", "d1")
 		}
 		if h != "d1" && release == fourthRelease {
 			silent := w.write("silent.conf", text+"vrrp_script agent {\n HTTP_GET {\n url {\n path /\n }\n }\n keep_if_silent\n}\n")
