@@ -214,6 +214,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "05ac1fe3", tokens: true, rs: true, users: true, schema: 9, variables: true, checks: true},
 		{commit: "e3c885d8", tokens: true, rs: true, users: true, schema: 9, variables: true, checks: true},
 		{commit: "cf5a36d3", tokens: true, rs: true, users: true, schema: 10, variables: true, checks: true},
+		{commit: "6238b211", tokens: true, rs: true, users: true, schema: 11, variables: true, checks: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
@@ -268,6 +269,9 @@ func TestStateFixtures(t *testing.T) {
 				}
 				if len(c.Cluster.Heal) > 0 != (tc.schema >= 9) {
 					t.Errorf("generation 3 has the heal lines %v", c.Cluster.Heal)
+				}
+				if len(c.Cluster.ReleaseClients) > 0 != (tc.schema >= 11) {
+					t.Errorf("generation 3 has the release_clients lines %v", c.Cluster.ReleaseClients)
 				}
 				if got := c.Global.LVSExpireNoDest.V; (got == "off") != (tc.schema >= 10) {
 					t.Errorf("generation 3 has lvs_expire_nodest_conn %q", got)
