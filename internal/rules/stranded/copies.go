@@ -70,12 +70,17 @@ func (m *Machine) hearNotice(ev Heard) {
 		c = &listCopy{member: ev.Member, life: n.Life}
 		m.copies = append(m.copies, c)
 	}
+	spared := slices.DeleteFunc(slices.Clone(m.vips), func(v *vip) bool { return !c.spares(v) })
 	c.heard, c.entries = m.now, n.VIPs
 	for p := range pageCount {
 		if n.sum(p) == 0 {
 			c.book.setPage(c.life, uint8(p), nil)
 		}
 		c.missing[p] = n.sum(p) != c.book.sums[p]
+	}
+	if slices.ContainsFunc(spared, func(v *vip) bool { return !c.spares(v) }) {
+		m.judgeRivals()
+		m.offerCopy(c)
 	}
 	m.askForPages(c)
 }
@@ -116,7 +121,7 @@ func (m *Machine) hearPages(ev Heard) {
 		progress = progress || c.missing[p.number]
 		c.book.setPage(c.life, p.number, p.conns)
 		c.missing[p.number], c.next = false, p.number+1
-		m.offer(p.conns)
+		m.offer(c, p.conns)
 	}
 	if progress && ev.Topic == topicFor(topicPages, m.life) {
 		m.askForPages(c)

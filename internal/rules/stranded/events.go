@@ -110,7 +110,7 @@ type Reset struct{ Answers []Answer }
 // Close ends this host's side of the connections to some services. The driver skips a VIP that is on this host.
 type Close struct{ Services Services }
 
-// Report is the result of one move.
+// Report is the result of one move. A second one follows if clients that were Unanswered are released later.
 type Report struct {
 	Instance   string
 	Released   int

@@ -192,13 +192,13 @@ func (m *Machine) publish(always bool) {
 	}
 }
 
-// shutdown cannot wait for a successor. It closes the connections if a backup is about to take over, which does not
-// hold for the VIP of a primary.
+// shutdown cannot wait for a successor. It closes the connections if a backup is about to take over. By default it
+// does not, because this host may still be the primary.
 func (m *Machine) shutdown() {
 	leaving := Services{}
 	for _, v := range m.vips {
 		hasSuccessor := m.anyLive(v.Addr, func(r role) bool { return r != away })
-		if !v.primary && hasSuccessor && (v.held() || v.lists() && !v.closed) {
+		if !v.byDefault && hasSuccessor && (v.held() || v.lists() && !v.closed) {
 			leaving[v.Addr] = v.VIP
 		}
 		v.standing, v.unrivalled = Away, false

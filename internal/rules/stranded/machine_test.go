@@ -201,7 +201,12 @@ func TestCopyConverges(t *testing.T) {
 		b.losePower()
 		b.loss = 0.1
 		b.run(time.Minute)
-		b.reported(Report{Released: count})
+		for _, r := range b.d2.reports {
+			count -= r.Released
+		}
+		if count != 0 || slices.Contains(slices.Collect(maps.Values(b.open)), true) {
+			t.Errorf("seed %d: %d clients are missing from %+v", seed, count, b.d2.reports)
+		}
 	}
 }
 
@@ -238,14 +243,39 @@ func TestListOutlastsReboot(t *testing.T) {
 	b.reported(Report{Released: 3})
 }
 
-func TestSilentClientsAreGivenUp(t *testing.T) {
-	b := newBench(t, 1, testSite)
+// The report does not wait for clients that cannot be reached. Those that answer later get a second one.
+func TestSilentClients(t *testing.T) {
+	for silent, want := range map[time.Duration][]Report{30 * time.Second: {{"DB", 3, 0, 0}}, time.Minute: nil} {
+		b := newBench(t, 1, testSite)
+		b.connect(b.d1, testConns(vip4, 0, 3))
+		b.run(time.Second)
+		b.losePower()
+		b.loss = 1
+		b.run(4 * time.Second)
+		b.reported(Report{Unanswered: 3})
+		b.run(silent)
+		b.loss = 0
+		if b.run(time.Minute); !slices.Equal(b.d2.reports[1:], want) {
+			t.Errorf("after %v of silence, the reports are %+v", silent, b.d2.reports)
+		}
+	}
+}
+
+// A stale primary that returns from a partition can win the election. The true one's clients stay, unless it is demoted.
+func TestSecondPrimaryReleasesNothing(t *testing.T) {
+	b := newBench(t, 1, Site{VIPs: []VIP{{Addr: vip4, Instance: "DB", byDefault: true}}})
 	b.connect(b.d1, testConns(vip4, 0, 3))
 	b.run(time.Second)
-	b.losePower()
-	b.loss = 1
-	b.run(time.Minute)
-	b.reported(Report{Unanswered: 3})
+	b.become(b.d1, Standby)
+	b.become(b.d2, Serving)
+	if b.run(5 * time.Minute); b.d1.closed || b.d2.packets > 0 {
+		t.Fatal("connections to a primary have ended")
+	}
+	b.become(b.d1, Away)
+	if b.run(2 * time.Second); !b.d1.closed {
+		t.Error("the demoted host keeps its connections")
+	}
+	b.reported(Report{Released: 3})
 }
 
 // If the kernel cannot reset a client, the machine does. It spares one that has reconnected from the same port, and all

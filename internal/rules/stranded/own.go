@@ -166,7 +166,7 @@ func (m *Machine) yield() {
 			v.succeeded, v.closed = false, false
 			continue
 		}
-		if !v.lists() || m.scanning(v) {
+		if !v.lists() || m.scanning(v) || v.staysPrimary(v.role()) {
 			continue
 		}
 		served := m.anyLive(v.Addr, func(r role) bool { return r == serves })

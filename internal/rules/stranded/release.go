@@ -13,6 +13,8 @@ const (
 	// A client is given up after maxSilent tickles without an answer, which take 39 s. A provider may need that long
 	// to move an address.
 	maxSilent = 8
+	// The report waits for promptSilent of them, which take 2.4 s.
+	promptSilent = 3
 	// A client is also given up after maxAnswers, because no reset seems to reach it.
 	maxAnswers = 12
 	// maxTracked limits the memory for the lists of all directors together.
@@ -47,6 +49,7 @@ type client struct {
 type tally struct {
 	Report
 	open int
+	late bool // its clients were reported as unanswered, so it has a report only if some are released
 }
 
 // turn is a client's place in a queue. It is void once the client has another due time.
@@ -79,29 +82,33 @@ func (m *Machine) offerAll(won []*vip) {
 		}
 	}
 	for _, c := range m.copies {
-		for _, conns := range c.book.pages {
-			m.offer(conns)
-		}
+		m.offerCopy(c)
 		for _, v := range won {
 			if e := c.entry(v.Addr); e != nil && e.Excess > 0 {
-				r.tallyOf(v.Instance).OverLimit += e.Excess
+				r.tallyOf(v.Instance, false).OverLimit += e.Excess
 			}
 		}
 	}
 }
 
+func (m *Machine) offerCopy(c *listCopy) {
+	for _, conns := range c.book.pages {
+		m.offer(c, conns)
+	}
+}
+
 // offer begins to release those of another director's connections whose VIP this host serves.
-func (m *Machine) offer(conns []Conn) {
+func (m *Machine) offer(of *listCopy, conns []Conn) {
 	r := &m.release
 	for _, c := range conns {
 		v := m.byAddr[c.VIP()]
-		if v == nil || !v.unrivalled || !v.serves(c.port) || r.clients[c] != nil {
+		if v == nil || !v.unrivalled || of.spares(v) {
 			continue
 		}
-		if !isRemote(c) {
+		if !v.serves(c.port) || !isRemote(c) || r.clients[c] != nil {
 			continue
 		}
-		t := r.tallyOf(v.Instance)
+		t := r.tallyOf(v.Instance, false)
 		if len(r.clients) == maxTracked {
 			t.OverLimit++
 			continue
@@ -122,14 +129,22 @@ func isRemote(c Conn) bool {
 	return a != c.VIP() && (a.IsGlobalUnicast() || a.Is4() && a.IsLinkLocalUnicast())
 }
 
-func (r *release) tallyOf(instance string) *tally {
+func (r *release) tallyOf(instance string, late bool) *tally {
 	for _, t := range r.tallies {
-		if t.Instance == instance {
+		if t.Instance == instance && t.late == late {
 			return t
 		}
 	}
-	r.tallies = append(r.tallies, &tally{Report: Report{Instance: instance}})
+	r.tallies = append(r.tallies, &tally{Report: Report{Instance: instance}, late: late})
 	return r.tallies[len(r.tallies)-1]
+}
+
+// postpone counts a client as unanswered, so that the report need not wait for its retries.
+func (r *release) postpone(c *client) {
+	late := r.tallyOf(c.tally.Instance, true)
+	c.tally.Unanswered++
+	c.end()
+	c.tally, late.open = late, late.open+1
 }
 
 // end takes a client out of the release without counting it.
@@ -222,11 +237,13 @@ func (m *Machine) needsTickle(c *client) bool {
 	v := m.byAddr[c.VIP()]
 	confirmed := c.answers > 0 && c.silent > 0 // a firewall drops what a closed connection sends
 	lost := v == nil || !v.unrivalled          // the next owner has its own copy
+	if overdue := c.silent == promptSilent || c.answers == maxAnswers; overdue && !c.tally.late && !lost {
+		m.release.postpone(c)
+	}
 	switch {
 	case confirmed || lost:
 		c.gone()
 	case c.silent == maxSilent || c.answers == maxAnswers:
-		c.tally.Unanswered++
 		c.end()
 	default:
 		return true

@@ -17,7 +17,7 @@ const (
 	// cause of a split brain may be packet loss.
 	SeekWait, SeekProbes = 210 * time.Millisecond, 3
 	// While a rival answers, the pause between two questions grows. Switches limit the rate of ARP.
-	firstSeekPause, longestSeekPause = time.Second, 8 * time.Second
+	firstSeekPause, longestSeekPause = time.Second, 4 * time.Second
 
 	never = time.Duration(math.MaxInt64)
 )
@@ -27,6 +27,16 @@ type rivalry struct {
 	unrivalled        bool // this host serves the VIP, and no other director has it
 	seekAt, seekPause time.Duration
 	lastUnserved      time.Duration // when last no director was known to serve the VIP
+}
+
+// staysPrimary reports whether a director with a role still claims to be the primary, although it lacks the VIP. One
+// of two primaries is stale, and the election does not know which. So the VIP may soon return.
+func (v *vip) staysPrimary(r role) bool { return v.byDefault && r == standby }
+
+// spares reports whether another director's connections to a VIP are left alone for that reason.
+func (c *listCopy) spares(v *vip) bool {
+	e := c.entry(v.Addr)
+	return e != nil && !e.absent && v.staysPrimary(e.Role)
 }
 
 // holders returns the copies whose director may have a VIP. Until this host has won, that includes a silent one with

@@ -23,8 +23,9 @@ type Site struct {
 type VIP struct {
 	Addr     netip.Addr
 	Instance string
-	primary  bool     // it moves only when another host becomes the primary
-	balanced []uint16 // the TCP ports of LVS; 0 stands for all
+	// byDefault says that no line asks for the release. It then needs proof that the former owner is no primary.
+	byDefault bool
+	balanced  []uint16 // the TCP ports of LVS; 0 stands for all
 }
 
 // SiteOf returns the VIPs of the instances with release_clients. A link-local VIP is left out, because its clients'
@@ -45,7 +46,7 @@ func SiteOf(c *config.Config) (s Site) {
 			case len(s.VIPs) == MaxVIPs:
 				s.Omitted++
 			default:
-				s.VIPs = append(s.VIPs, VIP{a, in.Name, following[in.Name], balancedPorts(c, a)})
+				s.VIPs = append(s.VIPs, VIP{a, in.Name, !c.Cluster.ReleasesClients(in.Name, false), balancedPorts(c, a)})
 			}
 			seen[a] = true
 		}
