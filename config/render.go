@@ -262,6 +262,7 @@ func (x *crossCheck) instances() {
 		x.priorities(name, all)
 		x.preemption(name, all)
 		x.timers(name, all)
+		x.releases(name, all)
 		x.reach(name, all)
 	}
 }

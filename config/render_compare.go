@@ -299,6 +299,22 @@ func (x *crossCheck) reach(name string, all []placed) {
 
 // orFault is the beginning of a hint for a tracker whose weight is of no use. A track_service
 // cannot do without.
+// releases warns of a release_clients line that only some directors read. The feature needs both owners.
+func (x *crossCheck) releases(name string, all []placed) {
+	for _, p := range all {
+		line := lineFor(x.configs[p.node].Cluster.ReleaseClients, name)
+		at := slices.IndexFunc(all, func(q placed) bool {
+			return line != nil && valueFor(x.configs[q.node].Cluster.ReleaseClients, name, "") != line.Value
+		})
+		if at >= 0 {
+			x.Warnf(line.Pos, "nodes-differ", "release_clients", "give all directors the same line, without an @ prefix",
+				`vrrp_instance %s: %s reads "release_clients %s", but %s does not; a move releases clients only if `+
+					"both directors have it on", name, p.node, line.Value, all[at].node)
+			return
+		}
+	}
+}
+
 func orFault(kw string) string {
 	if kw == "track_service" {
 		return ""

@@ -38,6 +38,7 @@ type tenancy struct {
 func (w *worker) configureStandings(c *config.Config) {
 	s := &w.standings
 	if !w.cfg.Clustered() || w.cfg.RunDir == "" {
+		w.report.SetCondition("release_clients", releaseWithoutCluster(c))
 		return
 	}
 	s.site = stranded.SiteOf(c)
@@ -46,6 +47,15 @@ func (w *worker) configureStandings(c *config.Config) {
 		trouble := w.loop.ErrorSink()
 		go s.board.Run(w.loop.Context(), func(err error) { trouble("instance states for release_clients", err) })
 	}
+}
+
+// releaseWithoutCluster returns the remark for a standalone director, or none.
+func releaseWithoutCluster(c *config.Config) node.Condition {
+	if !slices.ContainsFunc(c.Instances, func(i *config.Instance) bool { return c.Cluster.ReleasesClients(i.Name, false) }) {
+		return node.Condition{}
+	}
+	return node.Condition{Remark: true, Text: "release_clients has no effect, because this director is in no cluster",
+		Todo: "delete the line, or make the directors a cluster: clusterctl init --help"}
 }
 
 // readStandings runs after a step has queued its announcements and scripts.
