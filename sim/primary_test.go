@@ -18,8 +18,9 @@ func primaryConf() string {
 		"vrrp_sync_group G {\n group {\n DB\n POOL\n }\n}\n"
 	for k, in := range [][2]string{{"DB", "leader"}, {"POOL", "chk"}, {"ONLY", "leader weight 0 reverse"},
 		{"RATHER", "leader weight 50 reverse"}} {
-		conf += fmt.Sprintf("vrrp_instance %s {\n interface eth0\n virtual_router_id %d\n priority 100\n "+
-			"virtual_ipaddress {\n 10.0.0.%[2]d\n }\n track_script {\n %s\n }\n}\n", in[0], 100+k, in[1])
+		// Two replicas of equal priority would take over in the same instant, and warn of each other.
+		conf += fmt.Sprintf("vrrp_instance %s {\n interface eth0\n virtual_router_id %d\n @^d3 priority 100\n "+
+			"@d3 priority 90\n virtual_ipaddress {\n 10.0.0.%[2]d\n }\n track_script {\n %s\n }\n}\n", in[0], 100+k, in[1])
 	}
 	return conf
 }
