@@ -26,7 +26,7 @@ func (r *Releaser) followStandings(ctx context.Context) {
 		var now stranded.Standings
 		if b.Value(standingsFile, &now) == nil && (last == nil || !maps.Equal(now, last)) {
 			last = now
-			r.post(now)
+			r.post(watched{now, ctx})
 		}
 	})
 }

@@ -52,6 +52,20 @@ type settings struct {
 	shared []string // see conntable.Targets
 }
 
+// watched is an event of a watcher that the next configuration replaces.
+type watched struct {
+	stranded.Event
+	by context.Context
+}
+
+// current keeps the last words of a replaced watcher from undoing the first of its successor.
+func (w watched) current() stranded.Event {
+	if w.by.Err() != nil {
+		return stranded.Tick{}
+	}
+	return w.Event
+}
+
 // Start returns a Releaser that runs until ctx ends.
 func Start(ctx context.Context, h Host) *Releaser {
 	r := &Releaser{host: h, ctx: ctx, machine: stranded.New(rand.Uint64()), unwatch: func() {},
@@ -140,6 +154,9 @@ func (r *Releaser) run() {
 			r.configure(s)
 			ev = stranded.Configure{Site: s.site}
 		case ev = <-r.inbox:
+			if w, is := ev.(watched); is {
+				ev = w.current()
+			}
 		case <-timer.C:
 		}
 		if answers := r.wire.read(); len(answers) > 0 { // first, so that no client counts as silent
@@ -171,7 +188,7 @@ func (r *Releaser) configure(s settings) {
 	r.unwatch = cancel
 	r.remarks.failed(closing, conntable.CanDestroy())
 	go r.followStandings(ctx)
-	go rtnetlink.FollowAddresses(ctx, addrs, func(p node.Present) { r.post(presentOf(p.Addrs)) },
+	go rtnetlink.FollowAddresses(ctx, addrs, func(p node.Present) { r.post(watched{presentOf(p.Addrs), ctx}) },
 		func(string, error) {}) // the vrrp worker reports the same errors
 }
 
