@@ -9,10 +9,10 @@ const (
 	// At most burst packets are sent every burstEvery, which also spreads the clients' reconnections.
 	burst, burstEvery = 250, 10 * time.Millisecond
 	// retryPause is longer than the 500 ms in which Linux answers only one invalid segment of a connection.
-	retryPause = 600 * time.Millisecond
+	retryPause, longestPause = 600 * time.Millisecond, 4800 * time.Millisecond
 	// A client is given up after maxSilent tickles without an answer, which take 39 s. A provider may need that long
 	// to move an address.
-	maxSilent = 8
+	maxSilent = 12
 	// The report waits for promptSilent of them, which take 2.4 s.
 	promptSilent = 3
 	// A client is also given up after maxAnswers, because no reset seems to reach it.
@@ -26,7 +26,7 @@ func pauseAfter(silent uint8) time.Duration {
 	if silent <= 2 || silent == maxSilent {
 		return retryPause
 	}
-	return retryPause << (silent - 2)
+	return min(retryPause<<(silent-2), longestPause)
 }
 
 // client is a connection that is being released. Its states are:
