@@ -197,6 +197,12 @@ func TestReloadOnMembers(t *testing.T) {
 		both("garp_master_delay 5", "garp_master_delay 6")
 		both("auth_pass first", "auth_pass second")
 
+		const releasing = "cluster {\n    release_clients on\n}\nvrrp_instance"
+		r.edit("d2", "vrrp_instance", releasing)
+		r.expect(r.reloadFile("d2"), 0, `d2 reads "release_clients on", but d1 does not`)
+		r.edit("d2", releasing, "vrrp_instance")
+		r.expect(r.reloadFile("d2"), 0, "active")
+
 		r.edit("d2", "auth_pass second", "auth_pass third")
 		r.statusSays("d1", "d2.conf on d2: the file was modified")
 		r.expect(r.reloadFile("d2"), 0, "waiting", "reloaded on d1")

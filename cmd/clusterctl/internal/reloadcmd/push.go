@@ -84,6 +84,11 @@ func pushOnce(ctx context.Context, c *cli.Session, cl *api.Client, ch Change, no
 				return d.Code != stopscan.Code
 			}), config.Files(next.Files))
 		}
+		if e.Step == "render" && !ch.ForLeave { // a check of this host's file alone cannot find these
+			show(c, ch.File, slices.DeleteFunc(e.Diagnostics, func(d config.Diagnostic) bool {
+				return d.Code != "nodes-differ"
+			}), config.Files(next.Files))
+		}
 	})
 	if err != nil {
 		show(c, ch.File, api.AsError(err).Diagnostics, config.Files(next.Files))
