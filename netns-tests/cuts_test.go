@@ -144,6 +144,11 @@ func TestOtherCutsOnIPVS(t *testing.T) {
 		s.awaitServers("d1", 4)
 		for _, c := range realCuts() {
 			s.playCut(c, false)
+			if s.peer { // after a split brain, keepalived may announce only one instance of its sync group again
+				for _, host := range []string{"client", "rs1", "rs2"} {
+					s.sh(host, "ip neighbour flush all")
+				}
+			}
 		}
 	}
 }
