@@ -237,6 +237,11 @@ func (d *decoder) surplus(s *syntax.Stmt, from int) {
 	} else if lex.IsForeignComment(w.Text) {
 		hint = s.CommentHint(from)
 	}
+	if s.Keyword() == "vrrp_sync_group" {
+		d.WarnSkipf(s.Pos, "surplus-words", s.Keyword(), "write only the group's name before the {",
+			"keepalived skips a vrrp_sync_group whose name is followed by more words")
+		return
+	}
 	if at := s.CaretPos(from); at != w.Pos {
 		d.Warnf(at, "surplus-words", s.Keyword(), hint,
 			"the extra words after the value of %s are ignored, as in keepalived", s.Keyword())

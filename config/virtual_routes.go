@@ -204,6 +204,12 @@ func (l *lineWords) unknown(w syntax.Word, place string) bool {
 	if n, ok := l.d.schema.Nearest(place, w.Text); ok {
 		hint = "did you mean " + n + "?"
 	}
+	if _, err := netip.ParsePrefix(w.Text); place != ruleLine && (err == nil || lex.IsAddr(w.Text)) {
+		// keepalived takes it for the destination, in place of the first.
+		l.d.Errorf(w.Pos, "unknown-option", l.kw, `for a gateway, write "via" before the address`,
+			"the route has a second destination, %q", lex.Shorten(w.Text))
+		return false
+	}
 	l.d.Skipf(w.Pos, "unknown-option", l.kw, hint, "unknown option %q", lex.Shorten(w.Text))
 	return false
 }

@@ -29,6 +29,10 @@ var (
 	mutations     = flag.Uint64("mutations", 0, "how many seeds TestMutatedFiles runs, if not the usual number")
 )
 
+// failedMutations have each found a difference: an instance without an interface, a quote before an instance's name,
+// a word after a sync group's name, a route without "via", and a command that begins with a space.
+var failedMutations = []uint64{10892798116, 10892798161, 10892798965, 10892799160, 10892799183}
+
 // mutationsAtOnce is how many files run at the same time.
 const mutationsAtOnce = 14
 
@@ -46,7 +50,11 @@ func TestMutatedFiles(t *testing.T) {
 	first := *firstMutation + testenv.SoakSeeds(count)
 	var all sync.WaitGroup
 	slots, seen := make(chan struct{}, mutationsAtOnce), map[string]bool{}
+	seeds := slices.Clone(failedMutations)
 	for seed := first; seed < first+count; seed++ {
+		seeds = append(seeds, seed)
+	}
+	for _, seed := range seeds {
 		text, description := mutate(seed)
 		if seen[text] {
 			continue

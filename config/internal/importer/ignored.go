@@ -141,6 +141,18 @@ func (im Importer) markIgnored(all []*node, id string) (_ []*node, fatal diag.Di
 	return joinReplacements(all), fatal, true
 }
 
+// unrunnable returns an error for each instance that keepalived runs, and quorate cannot.
+func (im Importer) unrunnable(all []*node, id string) (errors diag.Diagnostics) {
+	found, _ := im.findings(all, id, func(d diag.Diagnostic) bool { // no instance is folded
+		return d.Keepalived == diag.Obeys && d.Keyword == "interface"
+	})
+	for _, f := range found {
+		f.Severity = diag.Error
+		errors = append(errors, f.Diagnostic)
+	}
+	return errors
+}
+
 // mayVanish reports whether the finding can be the result of another one: the interval of an instance whose
 // version line is malformed, or the second definition of a script whose first one is invalid.
 func (f finding) mayVanish() bool {

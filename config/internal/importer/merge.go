@@ -141,6 +141,7 @@ func (im Importer) read(main string, src source.Source, director string) (in imp
 		im.NoFolding = true
 		return im.read(main, src, director)
 	}
+	fatal = append(fatal, im.unrunnable(trees, director)...)
 	// If keepalived does not start, undefined variables are the cause: the file is a template.
 	if in.trees = trees; len(fatal) == 0 || len(in.errors) == 0 {
 		in.errors = fatal

@@ -113,7 +113,9 @@ func (p *process) level() *processLevel { return &p.stack[len(p.stack)-1] }
 func (p *process) settle() {
 	s, t := &p.last, p.tree
 	p.tree, s.Def = nil, p.def
-	if last := len(s.Words) - 1; t.block && s.Words[last].Unclosed { // the quote would hide the block's {
+	last := len(s.Words) - 1
+	hidesName := last == 1 && t.path == "" && t.kw == "vrrp_instance" // what keepalived then does is not predictable
+	if t.block && s.Words[last].Unclosed && !hidesName {              // the quote would hide the block's {
 		s.Words, t.rewritten = s.Words[:last], true
 	}
 	if t.kw == "key" && t.path == hmacBlock && len(s.Words) > 2 {

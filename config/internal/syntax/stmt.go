@@ -131,8 +131,14 @@ func (s *Stmt) CaretPos(i int) diag.Pos {
 // ReactionToQuote returns what keepalived does with a statement that has an unclosed quote. It uses the words
 // before the quote. It skips a command, unless the quote is the last character.
 func (s *Stmt) ReactionToQuote() diag.Reaction {
+	if s.hidesBrace() {
+		return diag.Untested // the block's lines may go to the block before it
+	}
 	if !s.Def.HasOwnQuoting() {
 		return diag.Skips
+	}
+	if strings.HasPrefix(s.Rest.Text, `" `) { // the command's first word is empty
+		return diag.Untested
 	}
 	_, open := lex.SplitQuoted(s.Rest.Text, true)
 	_, atEnd := lex.CutLastQuote(s.Rest.Text)
@@ -145,6 +151,11 @@ func (s *Stmt) ReactionToQuote() diag.Reaction {
 		return diag.Untested
 	}
 	return diag.Skips
+}
+
+// hidesBrace reports whether an unclosed quote has taken the { of a top-level block.
+func (s *Stmt) hidesBrace() bool {
+	return s.Path() == "" && strings.HasSuffix(strings.TrimSpace(s.Words[len(s.Words)-1].Text), "{")
 }
 
 // OpensComment reports whether word i starts a /* comment that does not end in the same statement.
