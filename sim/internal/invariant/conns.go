@@ -141,6 +141,20 @@ func (h *Host) inPool(c *conn) bool {
 	return c.listedIn(table)
 }
 
+// keptServer reports whether the connection's real server has been in IPVS since the BGP session came up. The entries
+// of a server that returns later are restored after it.
+func (h *Host) keptServer(c *conn) bool {
+	for _, t := range slices.Backward(h.IPVSHistory()) {
+		if !c.listedIn(t.Table) {
+			return false
+		}
+		if t.At <= h.routed.sessionAt {
+			return true
+		}
+	}
+	return false
+}
+
 func (c *conn) listedIn(table ipvs.Table) bool {
 	e, _ := table.Get(c.pool.Service.Key)
 	return slices.ContainsFunc(e.Destinations, func(d ipvs.Destination) bool { return d.AddrPort() == c.server })
@@ -255,7 +269,7 @@ func (j *Checker) checkAdmission(h *Host, vip netip.Addr) {
 		}
 		// The log is in memory, so it lasts only as long as one of the workers that had it.
 		kept := slices.ContainsFunc(j.conns.group, func(o *Host) bool { return o.routed.decidingSince < c.syncedAt })
-		if _, has := h.Flow(c.client, c.virtual); !has && kept && h.inPool(c) {
+		if _, has := h.Flow(c.client, c.virtual); !has && kept && h.keptServer(c) {
 			j.violate(served, "%s announces %v before connection sync has delivered the connection "+
 				"of client %v", h.Name(), vip, c.client)
 			return
