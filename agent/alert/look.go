@@ -240,9 +240,17 @@ func (m *Machine) lasts(a Alert, at time.Time) {
 	}
 	memberLost := a.Code == string(problem.Unreachable) || a.Code == string(problem.NoQuorum)
 	if r.next != a.Severity {
-		if r.next, r.seen = a.Severity, m.now; memberLost && m.lost.fresh {
+		if r.seen = m.now; memberLost && m.lost.fresh {
 			r.seen = m.lost.since
 		}
+		if r.next == "" {
+			r.began = r.seen
+		}
+		r.next = a.Severity
+	}
+	certain := a.Severity == config.SeverityWarning || m.now-r.seen >= Hold
+	if a.Kind == Problem && r.isNewAndLasts() && r.flight == 0 && certain {
+		r.state = a.Severity // this corrects the message that waits, and is no further change
 	}
 	if r.state == a.Severity {
 		if a.Severity != "" {
@@ -254,8 +262,13 @@ func (m *Machine) lasts(a Alert, at time.Time) {
 		return
 	}
 	patient := a.Kind == Problem || r.alert.Kind == Problem
-	if patient && m.now-r.seen < Hold {
-		m.nextLook = min(m.nextLook, r.seen+Hold)
+	since, shown := r.seen, r.next
+	if opens := a.Kind == Problem && r.state == ""; opens && r.began != r.seen {
+		// The severity has changed, but the problem has been at least a warning since it began.
+		since, a.Severity = r.began, config.SeverityWarning
+	}
+	if patient && m.now-since < Hold {
+		m.nextLook = min(m.nextLook, since+Hold)
 		return
 	}
 	if a.Severity == "" {
@@ -263,12 +276,16 @@ func (m *Machine) lasts(a Alert, at time.Time) {
 		a.Severity = ""
 	}
 	if a.Since.IsZero() {
-		a.Since = at.Add(r.seen - m.now)
+		a.Since = at.Add(since - m.now)
 	}
 	if a.Severity == "" { // people are told when it was over, not when that was certain
 		at = at.Add(r.seen - m.now)
 	}
 	if m.change(a.Severity, at, a); memberLost && r.unsent == 1 && a.Severity != "" {
-		r.first = r.seen + lostAfter - Gather
+		r.first = since + lostAfter - Gather
 	}
+	r.next = shown
 }
+
+// isNewAndLasts reports whether nobody has been told of a problem that the last status still shows.
+func (r *record) isNewAndLasts() bool { return r.told.State == "" && r.state != "" && r.next != "" }

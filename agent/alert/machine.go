@@ -75,6 +75,7 @@ type record struct {
 	flying  int           // changes in it
 	seen    time.Duration // of what is read from the status: since when it is as in next
 	next    string
+	began   time.Duration // since when the status shows it with any severity
 	// unplanned says that an unsent move before the last one was not asked for by an operator.
 	unplanned bool
 	// causeDue is until when the message about a move waits for its cause; 0: it does not wait.
@@ -313,7 +314,7 @@ func (r *record) settled() time.Duration {
 	if r.alert.Kind == Moved {
 		return r.causeDue
 	}
-	if r.alert.Kind != Problem || r.next == r.state {
+	if r.alert.Kind != Problem || r.next == r.state || r.isNewAndLasts() {
 		return 0
 	}
 	return min(r.seen, r.first+Gather) + Hold + lookSoon // the look that says so comes first
