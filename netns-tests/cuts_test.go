@@ -178,12 +178,17 @@ func TestDeadServersAreReleased(t *testing.T) {
 		}
 	}
 	s.open()
+	// The directors' own probes take turns in the scheduler too, so this is not always half.
+	onRS1 := len(slices.DeleteFunc(slices.Clone(s.held), func(c *lab.Conn) bool { return c.Last().Server != "rs1" }))
+	if onRS1 == 0 || onRS1 == len(s.held) {
+		t.Fatalf("rs1 serves %d of %d connections", onRS1, len(s.held))
+	}
 	s.inSwitch("ip link set in-rs1 down")
 	s.awaitServers("d1", 2)
 	silent := time.Now()
 	listed("10.0.0.221", 0)
 	t.Logf("the silent server left the table %v after its checks had failed", time.Since(silent).Round(time.Millisecond))
-	released(20)
+	released(onRS1)
 	s.inSwitch("ip link set in-rs1 up")
 	s.awaitServers("d1", 4)
 
