@@ -10,13 +10,14 @@ import (
 //
 // Such a MASTER cannot hold the VIPs by VRRP: the others elect their own, and the two would announce
 // the VIPs in turn forever. So it yields to another MASTER whatever the priorities, unless yieldIsFutile.
-// With no other MASTER it stays, since clients may still reach it. As a BACKUP it waits as long as priority 1, and
-// preempts only after a trial advert has got through.
+// With no other MASTER it stays, since clients may still reach it. As a BACKUP it waits as long as priority 1 (see
+// rank), and preempts only after a trial advert has got through.
 type delivery struct {
 	failure     string
-	undelivered bool  // the adverts are sent, but the other MASTER does not receive them
-	trialAt     timer // no further trial before this instant
-	trialOpen   bool  // it is not yet known whether the last trial arrived
+	undelivered bool          // the adverts are sent, but the other MASTER does not receive them
+	testedAt    time.Duration // when an advert last failed to arrive
+	trialAt     timer         // no further trial before this instant
+	trialOpen   bool          // it is not yet known whether the last trial arrived
 
 	other     netip.Addr // see OtherMaster
 	otherPrio uint8      // of the last worse MASTER that was heard
@@ -68,7 +69,7 @@ func (d Delivery) apply(i *Instance) {
 	case i.prio != PriorityOwner:
 		s.deaf, s.futile = d.Peer, timer{}
 		i.sendStop() // if it does get through, this router's own priority would make the other one yield too
-		i.masterPrio, s.failure, s.undelivered = s.otherPrio, d.Failure, true
+		i.masterPrio, s.failure, s.undelivered, s.testedAt = s.otherPrio, d.Failure, true, i.now
 		i.stepDown(d.Peer, ReasonMute, fmt.Sprintf(
 			"%v (priority %d) does not receive this host's adverts and is also MASTER. This host steps "+
 				"down to end the split brain", d.Peer, s.otherPrio))
@@ -112,7 +113,7 @@ func (i *Instance) trial() bool {
 		s.trialAt.set(i.now + i.cfg.AdvertInt)
 		i.sendAdvert()
 		if s.undelivered { // if the other MASTER receives it, its adverts stop
-			s.other, s.trialOpen = i.master, true
+			s.other, s.trialOpen, s.testedAt = i.master, true, i.now
 		}
 	}
 	return true
@@ -131,9 +132,14 @@ func (i *Instance) failTrial() {
 	}
 }
 
+// undeliveredFor is how long adverts that did not arrive delay a takeover. A BACKUP of a better MASTER sends no trials,
+// so it never learns that the network has been repaired.
+const undeliveredFor = time.Minute
+
 // rank is the priority that determines the skew time.
 func (i *Instance) rank() uint8 {
-	if i.delivery.failure != "" {
+	s := &i.delivery
+	if outdated := s.undelivered && i.now-s.testedAt > undeliveredFor; s.failure != "" && !outdated {
 		return 1
 	}
 	return i.prio
