@@ -374,6 +374,9 @@ func (r *Relay) lookUpOwners(replaced bool) {
 				uncontestedTemplate := a.lostAt == 0 && i.entry.IsTemplate()
 				return uncontestedTemplate || r.outlasts(i) || alike(r.t.row(i.entry), i.entry)
 			})
+		}
+		// A director that was stalled may find another's claim released already, so it has not noticed a loss.
+		if mine && (a.lostAt != 0 || a.unsure || a.here && !a.mine) {
 			r.pace.distrust(r.now, r.t) // the other owner's own entries have no margin
 		}
 		if mine && !a.mine {
