@@ -48,8 +48,9 @@ func (d *daemon) ponged(seq uint16) {
 func (d *daemon) testify(to *daemon, data []byte) {
 	var q node.PeerQuery
 	if json.Unmarshal(data, &q) == nil && d.works() {
-		d.write(to, topicTestimony, cluster.JSON(d.proc.m.Testify(d.k.Mono(), q)))
-		if q.Priority > 0 || q.Yielded > 0 {
+		reply := d.proc.m.Testify(d.k.Mono(), q)
+		d.write(to, topicTestimony, cluster.JSON(reply))
+		if q.Priority > 0 || q.Yielded > 0 || reply.Owns && q.Of == "" {
 			d.feed(node.Claims{AskWitnesses: q})
 		}
 		if q.Seek {

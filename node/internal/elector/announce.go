@@ -39,7 +39,7 @@ func (e *Elector) announceFrom(l event.Link) {
 	}
 }
 
-// armAfterStall schedules announceAfterStall for each owner that was stalled long enough to have a successor.
+// armAfterStall schedules announceAgain for each owner that was stalled long enough to have a successor.
 func (e *Elector) armAfterStall() {
 	plainVRRP := e.can == event.Can{}
 	for _, i := range e.instances {
@@ -50,9 +50,20 @@ func (e *Elector) armAfterStall() {
 	}
 }
 
-// announceAfterStall brings the clients back from a successor whose adverts do not arrive. It has yielded to this
-// owner's first advert by now. A successor that is heard gets an announcement from the election.
-func (i *instance) announceAfterStall(e *Elector) {
+// armAfterMissedTakeover schedules announceAgain, once, for a new owner whose first adverts another director has
+// missed. The clients may have missed the first announcements too. In plain VRRP, that director would now take over
+// and reach them, whereas they would wait here for garp_master_delay.
+func (i *instance) armAfterMissedTakeover(e *Elector) {
+	isNew := i.m.State() == vrrp.Master && e.now-i.m.Since() < i.cfg.GARPMasterDelay.V
+	if isNew && i.second.missedTakeover != i.m.Since() {
+		i.second.missedTakeover, i.second.announceAt = i.m.Since(), e.now+vrrp.CrossingTime
+		i.updateDue(e)
+	}
+}
+
+// announceAgain brings the clients back from another owner whose adverts do not arrive. After a stall, that one has
+// yielded to this owner's first advert by now. An owner that is heard gets an announcement from the election.
+func (i *instance) announceAgain(e *Elector) {
 	if i.second.announceAt == 0 || e.now < i.second.announceAt {
 		return
 	}

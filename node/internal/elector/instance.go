@@ -365,7 +365,7 @@ func (i *instance) tick(e *Elector, due time.Duration, advertsRead bool) {
 	i.ticked = e.now
 	i.endBoost(e)
 	i.extra(e)
-	i.announceAfterStall(e)
+	i.announceAgain(e)
 	i.runAudit(e)
 	i.sweep(e)
 	i.reclaim(e)

@@ -28,7 +28,8 @@ func (e *Elector) Testify(now time.Duration, q event.PeerQuery) event.PeerReply 
 	return r
 }
 
-// peerClaims handles a query in which another director says that it is, was or would be master.
+// peerClaims handles a query in which another director says that it is, was or would be master, or asks
+// whether this one is.
 func (e *Elector) peerClaims(q event.Claims) {
 	i := e.index.byName[q.Instance]
 	if i == nil {
@@ -43,6 +44,8 @@ func (e *Elector) peerClaims(q event.Claims) {
 		if name := e.peers.Members.Name(q.Owner); name != "" {
 			i.leaseRequested(e, peers.LeaseRequested{Member: name, Source: q.Owner, Priority: q.Priority})
 		}
+	case peers.ConfirmMaster:
+		i.armAfterMissedTakeover(e)
 	default:
 		i.peers.Verify(e.now, q.Owner, q.Priority)
 		if q.Priority >= i.m.Priority() { // a worse master is preempted

@@ -228,7 +228,8 @@ type secondMaster struct {
 	seen           time.Duration // see expectConnectionsOf
 	answeredMember time.Duration // see answersClaim
 	finished       time.Duration // see notifySecondOwner
-	announceAt     time.Duration // see announceAfterStall; 0 if nothing is due
+	announceAt     time.Duration // see announceAgain; 0 if nothing is due
+	missedTakeover time.Duration // the last takeover for which armAfterMissedTakeover has set that
 }
 
 // reportYield tells the surviving owner that this director was owner too. It runs before the

@@ -77,7 +77,8 @@ type ARPObservation struct {
 	Own bool `json:"-"`
 }
 
-// Claims is another director's query with Priority or Yielded.
+// Claims is another director's query with Priority or Yielded, or one to all members that this director has
+// answered with Owns.
 type Claims struct{ AskWitnesses }
 
 // PeerQuery asks other directors about an instance; peers.Kind lists the purposes. Each director that

@@ -47,6 +47,8 @@ func KindOf(q event.Claims) Kind {
 		return ReportYield
 	case q.Lease:
 		return RequestLease
+	case q.Priority == 0:
+		return ConfirmMaster
 	}
 	return AnnounceMaster
 }

@@ -69,8 +69,9 @@ func (w *worker) answerPeer(q control.Question) {
 	w.fetchAll()
 	now, out := clock.Instant(), []node.PeerReply{}
 	for _, ask := range q.Witness {
-		out = append(out, w.machine.Testify(now, ask))
-		if ask.Priority > 0 || ask.Yielded > 0 {
+		reply := w.machine.Testify(now, ask)
+		out = append(out, reply)
+		if ask.Priority > 0 || ask.Yielded > 0 || reply.Owns && ask.Of == "" {
 			w.loop.Step(node.Claims{AskWitnesses: ask})
 		}
 		if ask.Seek {
