@@ -35,6 +35,9 @@ if [ -e $owner ]; then
 		WHERE application_name ~ '^standby:[A-Za-z0-9._][A-Za-z0-9._-]*\$'
 		AND application_name <> 'standby:$me' AND state = 'streaming' ORDER BY 1 LIMIT 1")
 	is_host "$peer" || peer= # the client chose this name, and it goes into SQL below
+	# A move of the VIP ends the standby's connection too, possibly before the notify script has run.
+	# The standby must then stay listed, so that it can be promoted.
+	[ -n "$peer" ] || [ -z "$standby" ] || has_vip || exit 0
 elif [ -n "$standby" ]; then
 	[ "$(cat $held)" != 0 ] || give_way # the notify script has not got that far
 	[ "$(cat $held)" -le "$(now)" ] || fail "waiting for $standby to take over"

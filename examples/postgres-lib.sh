@@ -14,6 +14,7 @@ fail() { echo "$*" >&2; exit 1; }
 as_postgres() { runuser -u postgres -- "$@"; }
 sql() { as_postgres psql -XqAt -F ' ' -v ON_ERROR_STOP=1 "$@"; }
 stop() { ! pg_ctlcluster $cluster status >/dev/null || pg_ctlcluster $cluster stop; }
+has_vip() { found=$(ip -o address show to $vip) || return 0; [ -n "$found" ]; } # assumes so if ip fails
 lock() { exec 9>/run/keepalived/postgres-lock; flock 9; }
 hold() { echo "$1" >$held.$$; mv $held.$$ $held; }
 now() { cut -d . -f 1 /proc/uptime; }

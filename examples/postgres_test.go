@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -18,13 +19,20 @@ type pgHost struct {
 var pgMocks = map[string]string{
 	"clusterctl": `if [ "$2" = get ]; then cat "$DIR/variable"; else printf '%s\n' "$4" >"$DIR/variable"; fi`,
 	"psql": `printf '%s\n' "$*" >>"$DIR/sql"
-case $* in *'substr(application_name'*) cat "$DIR/peer" ;; esac`,
+case $* in *'substr(application_name'*) cat "$DIR/peer" ;; SHOW*|*' SHOW '*) cat "$DIR/sync" ;; esac`,
+	"ip":            `cat "$DIR/vip"`,
 	"runuser":       `echo "$4" >>"$DIR/as-postgres"; shift 3; exec "$@"`,
 	"pg_basebackup": `mkdir "$6"`,
 	"pg_ctlcluster": `:`,
 	"flock":         `:`,
 	"sync":          `:`,
 }
+
+// pgMove precedes every mock. At the call whose number is in the file "move", the VIP leaves, and the standby's
+// connection to it ends.
+const pgMove = `echo >>"$DIR/calls"
+[ "$(wc -l <"$DIR/calls")" != "$(cat "$DIR/move")" ] || { : >"$DIR/vip"; : >"$DIR/peer"; }
+`
 
 func forEachShell(t *testing.T, test func(t *testing.T, h *pgHost)) {
 	for name, shell := range map[string][]string{"bash": {"bash", "--posix"}, "dash": {"dash"}} {
@@ -43,10 +51,13 @@ func forEachShell(t *testing.T, test func(t *testing.T, h *pgHost)) {
 				h.write(script, relocate.Replace(string(text)))
 			}
 			for program, text := range pgMocks {
-				h.write(program, "#!/bin/sh\n"+text)
+				h.write(program, "#!/bin/sh\n"+pgMove+text)
 			}
 			h.write("hostname", "d1")
-			h.write("peer", "")
+			h.write("vip", "2: eth0 inet 192.168.2.240/24")
+			for _, empty := range []string{"peer", "sync", "move"} {
+				h.write(empty, "")
+			}
 			test(t, h)
 		})
 	}
@@ -115,6 +126,35 @@ func TestPostgresPromotesAListedStandby(t *testing.T) {
 		h.must("postgres-check.sh")
 		if got := h.read("variable"); got != "20 d1" {
 			t.Errorf("the variable is %q", got)
+		}
+	})
+}
+
+// The VIP can leave at any point of a check, and before the notify script runs. The new owner is promoted only if it is
+// still listed. A standby that fails while the VIP stays must leave the list, or commits would wait for it.
+func TestPostgresKeepsItsSuccessorListed(t *testing.T) {
+	forEachShell(t, func(t *testing.T, h *pgHost) {
+		h.write("postgres-owner", "")
+		h.write("sync", `"standby:d2"`)
+		for call := 1; ; call++ {
+			h.write("variable", "1 d1 d2")
+			h.write("peer", "d2")
+			h.write("vip", "present")
+			h.write("move", strconv.Itoa(call))
+			os.Remove(filepath.Join(h.dir, "calls"))
+			h.must("postgres-check.sh")
+			if got := h.read("variable"); got != "1 d1 d2" {
+				t.Errorf("the VIP left at call %d, and the variable is %q", call, got)
+			}
+			if h.read("vip") != "" { // the check made fewer calls
+				break
+			}
+		}
+		h.write("move", "")
+		h.write("peer", "")
+		h.must("postgres-check.sh")
+		if got := h.read("variable"); got != "2 d1" {
+			t.Errorf("the standby failed, and the variable is %q", got)
 		}
 	})
 }
