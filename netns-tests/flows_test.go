@@ -241,9 +241,30 @@ type sharing struct {
 var sharings = []sharing{
 	{"cluster", "", (*farm).member, func(f *farm) { f.shared(len(f.kept), pair...) }, true, true},
 	{"alone", "", (*farm).alone, func(*farm) {}, false, false},
-	{"multicast", "global_defs {\n lvs_sync_daemon eth0 VI_1\n}\n", (*farm).alone,
-		// Kernels tell of a connection after two seconds at the latest.
-		func(*farm) { time.Sleep(3 * time.Second) }, true, false},
+	{"multicast", "global_defs {\n lvs_sync_daemon eth0 VI_1\n}\n", (*farm).alone, (*farm).multicast, true, false},
+}
+
+// multicast waits until the kernels' sync daemons run, and d2 has d1's connections. A kernel keeps a message for 2 s,
+// and looks at its age only once a second, so it can take more than 3 s. A lost message is not sent again.
+func (f *farm) multicast() {
+	f.Helper()
+	f.eventually(3*time.Second, "the sync daemons", func() string {
+		for host, role := range map[string]string{"d1": "master", "d2": "backup"} {
+			out, err := f.lab.Host(host).Command(f.ctx, "ipvsadm", "-L", "--daemon").CombinedOutput()
+			if err != nil || !strings.HasPrefix(string(out), role) {
+				return fmt.Sprintf("%s runs %q, want the %s daemon: %v", host, out, role, err)
+			}
+		}
+		return ""
+	})
+	const flushLimit = 5 * time.Second
+	if f.loss > 0 {
+		time.Sleep(flushLimit)
+		return
+	}
+	began := time.Now()
+	f.eventually(flushLimit, "d2 has the connections", func() string { return f.connDifferences("d1", "d2") })
+	f.Logf("multicast: d2 has %d connections after %v", len(f.kept), time.Since(began).Round(10*time.Millisecond))
 }
 
 // alone starts a director without a cluster.
