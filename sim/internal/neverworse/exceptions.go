@@ -58,10 +58,13 @@ const syncDelay = 130 * time.Millisecond
 // syncRecovery is how long after a disturbance connection sync may need to elect a leader and catch up.
 const syncRecovery = 3 * time.Second
 
+// resetsHeld is how long a new owner suppresses the resets of connections that it does not know.
+const resetsHeld = 5 * time.Second
+
 // unsyncedConnections counts broken connections that were opened too late to be synchronized: during
 // a disturbance, just before it, or before sync had recovered from it or from a takeover. One fault
-// that ends excuses none, because the old owner then hands them over. Standalone directors
-// synchronize nothing, so any connection counts if plain VRRP moved the VIP too.
+// that ends within resetsHeld excuses none, because the old owner then hands them over. Standalone
+// directors synchronize nothing, so any connection counts if plain VRRP moved the VIP too.
 func (c comparison) unsyncedConnections(k cost) int64 {
 	if k.kind != costConnection {
 		return 0
@@ -76,10 +79,13 @@ func (c comparison) unsyncedConnections(k cost) int64 {
 			return 1
 		}
 		late := c.ours.tookOver(conn.Opened-syncRecovery, conn.Opened)
+		lasted := l.at(conn.Broke).Disturbed
 		for met, to := range l.periods {
+			catchingUp := met.Disturbed && to <= conn.Broke && conn.Broke <= to+syncRecovery
+			lasted = lasted || catchingUp && c.ours.tookOver(conn.Opened, to-resetsHeld)
 			late = late || met.Disturbed && conn.Opened >= met.From-l.Every-syncDelay && conn.Opened <= to+syncRecovery
 		}
-		if late && (twoFaults || l.at(conn.Broke).Disturbed) {
+		if late && (twoFaults || lasted) {
 			return 1
 		}
 	}
