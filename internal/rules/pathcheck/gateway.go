@@ -22,6 +22,9 @@ const (
 	mutedFor = 10 * time.Minute
 	// A gateway whose pings pause gapsMany times within flapsSpan, while ARP never does, answers too few to judge by.
 	gapsMany = 3
+	// offBeat varies the pace of large pings. At the pace of a limit, each could come just too early for its reply,
+	// which the small ping after it then gets.
+	offBeat = 100 * time.Millisecond
 )
 
 // Route is the way from a VIP to its clients.
@@ -167,6 +170,9 @@ func (g *Gateway) Next() Plan {
 		return p
 	}
 	p.Pause = Round / 2
+	if g.large.suspects() && g.loss.usesSingles() {
+		p.Pause += time.Duration(g.large.misses) * offBeat
+	}
 	if g.manner == pinged && (silent || calibrates || g.loss.bursts()) {
 		p.Pings = sample
 	}

@@ -14,7 +14,8 @@ const (
 	// Random loss takes the first ping of a sample as often as the others, and a rate limit hardly ever does.
 	// So one in firstShare lost pings must be a first one.
 	firstShare = 4 * sample
-	// A tight limit does take first pings, but no ARP requests. It leaves fewer than tightReplies of most samples.
+	// A limit does take first pings if the host stalls, or if it is tight, but it takes no ARP requests. A tight one
+	// leaves fewer than tightReplies of most samples.
 	tightReplies = 2
 	// Single packets count once singlesTried have passed in a row, and singlesClean end a measurement.
 	// singlesHigh of the last singlesWindow begin a loss, and singlesLikely a suspicion.
@@ -144,12 +145,13 @@ func (l *loss) recordSample(r round) {
 		return
 	}
 	sum, lossy, calm := l.add(r)
-	tight := sum.arpSent > 0 && 2*l.starvedRounds() >= lossy
-	random := sum.arpLost > 1 || sum.first*firstShare >= sum.lost && (!tight || sum.arpLost > 0)
+	takesFirst := sum.first*firstShare >= sum.lost
+	random := sum.arpLost > 1 || takesFirst && (sum.arpLost > 0 || sum.arpSent == 0)
+	undecided := takesFirst && 2*l.starvedRounds() < lossy
 	heavy := sum.lost+sum.arpLost >= lossHigh && lossy >= lossyRounds
 	sparesARP := sum.arpSent == lossWindow && sum.arpLost == 0
 	sparesFirst := sum.first == 0 && lossy == lossWindow && !random
-	limited := sparesFirst || heavy && sparesARP && !l.persists
+	limited := sparesFirst || heavy && sparesARP && !undecided && !l.persists
 	l.high = heavy && random || l.high && sum.lost >= lossLow
 	l.likely = sum.lost >= lossLikely && lossy >= likelyRounds
 	switch {
