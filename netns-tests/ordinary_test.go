@@ -138,6 +138,9 @@ func (s *graySite) playChanges(changes []harmlessChange, lastWatch time.Duration
 func (s *graySite) playOrdinaryFault(f grayFault) {
 	s.Helper()
 	before, lossy := s.takeovers(), f.name == lossyPort.name
+	if needsPings := lossy || f.name == wrongMTU.name; needsPings && s.lvs && (s.host.hidesLink || s.host.limitsPings) {
+		f.limit = time.Minute // see docs/reference/known-issues.md
+	}
 	f.set(s, "d1", true)
 	began := time.Now()
 	s.eventually(10*time.Second, "the fault fails a client", func() string { return either(s.fetch() == nil, "it is served", "") })
