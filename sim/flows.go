@@ -89,13 +89,16 @@ func (d *daemon) endSharing() {
 	}
 }
 
-// noteLostLog tells the kernels when the last copy of the log, which is only in memory, has ended with its daemon.
+// noteLostLog tells the kernels how much of the log, which is only in memory, remains after a daemon has ended.
 func (w *World) noteLostLog() {
-	if slices.ContainsFunc(w.members, func(d *daemon) bool { return d.sharing != nil && d.sharing.view().Rev() > 0 }) {
-		return
+	var kept int64
+	for _, d := range w.members {
+		if d.sharing != nil {
+			kept = max(kept, d.sharing.view().Rev())
+		}
 	}
 	for _, d := range w.members {
-		d.k.UnmarkReplicated()
+		d.k.UnmarkReplicated(kept)
 	}
 }
 

@@ -79,7 +79,7 @@ func (m *flowsMember) Act(a replica.Action) {
 		changes, _ := t.Since(m.judged)
 		for _, c := range changes {
 			if c.From == m.d.Name {
-				m.d.k.MarkReplicated(c.Entries, c.Count)
+				m.d.k.MarkReplicated(c.Entries, c.Count, c.Rev)
 			}
 			m.d.w.check.FlowChange(t, c)
 		}

@@ -61,8 +61,9 @@ type ipvsConn struct {
 	counted    bool          // included in its real server's counts
 	bound      bool          // to a real server of the table
 	state      uint16
-	injected   bool // state came from another director
-	replicated bool // the cluster's log has state
+	injected   bool  // state came from another director
+	replicated bool  // the cluster's log has state
+	loggedAt   int64 // the revision since which it has
 	// synced is when the sync daemon last sent the connection, in syncedState.
 	synced      time.Duration
 	syncedState uint16

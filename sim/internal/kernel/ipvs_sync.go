@@ -234,23 +234,23 @@ func (k *Kernel) injectConn(c connsync.Conn) {
 	k.setTimeout(conn, c.State == stateEstablished, wait)
 }
 
-// MarkReplicated records that the cluster's log has these connection states.
-func (k *Kernel) MarkReplicated(entries []byte, count int) {
+// MarkReplicated records that the cluster's log has these connection states, since a revision.
+func (k *Kernel) MarkReplicated(entries []byte, count int, rev int64) {
 	m := connsync.Entries(entries, count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		logged := e.Conn()
-		if c := k.lvs.conns[connKey{logged.Client, logged.Virtual}]; c != nil && c.state == logged.State {
-			c.replicated = true
+		if c := k.lvs.conns[connKey{logged.Client, logged.Virtual}]; c != nil && c.state == logged.State && !c.replicated {
+			c.replicated, c.loggedAt = true, rev
 		}
 	}
 }
 
-// UnmarkReplicated records that the cluster has lost its log.
-func (k *Kernel) UnmarkReplicated() {
+// UnmarkReplicated records that the cluster has lost its log after a revision.
+func (k *Kernel) UnmarkReplicated(kept int64) {
 	if k.lvs == nil {
 		return
 	}
 	for _, c := range k.lvs.conns {
-		c.replicated = false
+		c.replicated = c.replicated && c.loggedAt <= kept && kept > 0
 	}
 }
