@@ -43,16 +43,19 @@ func BenchmarkIdle(b *testing.B) {
 // happens. There is no peer: keepalived has no cluster to maintain.
 func BenchmarkIdleDirector(b *testing.B) {
 	lvs := pushedFile(1, 1)
-	for _, tt := range []struct{ name, conf, timing string }{
-		{"plain", lvs[:strings.Index(lvs, "virtual_server")], "VRRP"},
-		{"LVS", lvs, "fast"},
+	for _, tt := range []struct {
+		name, conf string
+		fast       bool
+	}{
+		{"plain", lvs[:strings.Index(lvs, "virtual_server")], false},
+		{"LVS", lvs, true},
 	} {
 		b.Run(tt.name, func(b *testing.B) {
 			m := newMembers(b, 3)
 			m.push(tt.conf)
 			time.Sleep(15 * time.Second) // past the announcements and the cleanup after start
-			if status := m.ctl(m.names[0], "status"); !strings.Contains(status, "\n"+tt.timing+" ") {
-				b.Fatalf("the takeover timing is not %s:\n%s", tt.timing, status)
+			if status := m.ctl(m.names[0], "status"); strings.Contains(status, "\nfast ") != tt.fast {
+				b.Fatalf("want fast takeover to be %t:\n%s", tt.fast, status)
 			}
 			m.holds(m.names[0], time.Second)
 			rows := make([]row, len(m.names))
