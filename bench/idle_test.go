@@ -9,6 +9,9 @@ import (
 	"quorate/cluster/etcdstore/etcdtest"
 )
 
+// settleTime is for how long a cluster worker stays busier after its start and first push.
+const settleTime = time.Minute
+
 // BenchmarkIdle is what the cluster workers of three directors take while nothing happens, beside
 // the members of an etcd that nobody asks anything. The workers do more than that: each also
 // follows the other two workers, the disk and the other directors.
@@ -17,7 +20,7 @@ func BenchmarkIdle(b *testing.B) {
 	text := pushedFile(1, 1)
 	m.push(text[:strings.Index(text, "virtual_server")])
 	e := etcdtest.Start(b, etcdtest.Config{Version: etcdtest.Current, Members: storeMembers, Sync: true})
-	time.Sleep(15 * time.Second) // until the directors have given back what starting took
+	time.Sleep(settleTime)
 
 	cpu := row{what: "cluster worker idle: CPU per second", unit: "ms", most: 0.25}
 	memory := row{what: "cluster worker idle: memory", unit: "MB", most: 1.1}
@@ -53,7 +56,7 @@ func BenchmarkIdleDirector(b *testing.B) {
 		b.Run(tt.name, func(b *testing.B) {
 			m := newMembers(b, 3)
 			m.push(tt.conf)
-			time.Sleep(15 * time.Second) // past the announcements and the cleanup after start
+			time.Sleep(settleTime)
 			if status := m.ctl(m.names[0], "status"); strings.Contains(status, "\nfast ") != tt.fast {
 				b.Fatalf("want fast takeover to be %t:\n%s", tt.fast, status)
 			}
