@@ -151,7 +151,8 @@ func (l *loss) recordSample(r round) {
 	heavy := sum.lost+sum.arpLost >= lossHigh && lossy >= lossyRounds
 	sparesARP := sum.arpSent == lossWindow && sum.arpLost == 0
 	sparesFirst := sum.first == 0 && lossy == lossWindow && !random
-	limited := sparesFirst || heavy && sparesARP && !undecided && !l.persists
+	onlyPingsLost := heavy && sparesARP && !undecided
+	limited := sparesFirst || onlyPingsLost && !l.persists
 	l.high = heavy && random || l.high && sum.lost >= lossLow
 	l.likely = sum.lost >= lossLikely && lossy >= likelyRounds
 	switch {
