@@ -104,5 +104,5 @@ func (e *engine) graceful() bool { return e.restartTime > 0 && e.router.graceful
 // close closes the connection without a notification, and frees the server.
 func (e *engine) close() {
 	_ = e.wire.Close()
-	stopServer(e.server)
+	e.server.Stop()
 }
