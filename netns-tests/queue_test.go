@@ -43,13 +43,6 @@ var quietTests = []string{"TestThreeDirectors", "TestFastTakeover", "TestStandal
 
 // seconds lists how long tests run, where that affects their order. Scenarios state it themselves.
 var seconds = map[string]time.Duration{
-	// First, because a guest waits for them.
-	"TestConnectionsSurvive/form": 1000, "TestSyncOverTime/form": 1000, "TestSyncAcrossRestart/form": 1000,
-	"TestSyncBeforePlannedMove/form": 1000, "TestSyncOfExistingTable/form": 1000, "TestSyncOfTrio/form": 1000,
-	"TestSyncOfLargeTableRestarts/form": 1000, "TestSyncInMixedPairWithLastRelease/form": 1000,
-	"TestSyncIsMeasured/form": 1000, "TestSyncIsSelective/form": 1000, "TestSyncInMixedPair/form": 1000,
-	"TestSyncInMixedPairWithFourthRelease/form": 1000,
-
 	"TestPushesSurviveKills": 150, "TestLossAndLoad": 100, "TestOneMessageForAll": 95, "TestVerdict": 90,
 	"TestPushesHurtNobody": 80, "TestBadPushes": 80, "TestDamagedStateFile": 70, "TestCutOffOwner": 70,
 	"TestMessages": 60, "TestSlowNotifyScript": 50, "TestSplitBrainOfPartitionIsReported": 45,
@@ -71,8 +64,8 @@ var seconds = map[string]time.Duration{
 
 	"TestCombinations/pair-lvs-dual-raft-release": 75,
 	"TestSyncOverTime":                            140, "TestSyncOfTrio": 110, "TestSyncIsMeasured": 120, "TestSyncOfExistingTable": 70,
-	"TestSyncOfLargeTableRestarts": 90, "TestSyncInMixedPairWithLastRelease": 45,
-	"TestFitnessWithoutEtcd": 130, "TestServingBesideKeepalived": 90, "TestCableReturns": 80, "TestSyncInMixedPair": 45,
+	"TestSyncOfLargeTableRestarts": 90,
+	"TestFitnessWithoutEtcd":       130, "TestServingBesideKeepalived": 90, "TestCableReturns": 80, "TestSyncInMixedPair": 45,
 	"TestCutsOnIPVS": 60, "TestOtherCutsOnIPVS": 300, "TestDeadServersAreReleased": 70, "TestBootWithBlockedClusterPort": 80,
 	"TestFromOneHostToThree": 190, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
 	"TestECMPConnections/sequence-frr": 100, "TestECMPHealth/cuts-bird": 80, "TestECMPShares/2-bird": 60,
@@ -86,7 +79,12 @@ var seconds = map[string]time.Duration{
 }
 
 // estimate returns how long the test is expected to run.
-func estimate(t testing.TB) time.Duration { return cmp.Or(seconds[t.Name()], 25) * time.Second }
+func estimate(t testing.TB) time.Duration {
+	if strings.HasSuffix(t.Name(), "/form") { // starts first, because a guest waits for it
+		return time.Hour
+	}
+	return cmp.Or(seconds[t.Name()], 25) * time.Second
+}
 
 const (
 	// queueTick is how often the queue starts tests. A new test waits at least this long, because all
@@ -113,6 +111,7 @@ type queue struct {
 	labs, maxLabs int // limits with busy CPUs and with spare CPU time
 	waiting       []*ticket
 	running       [demands]int
+	elapsedPerLab time.Duration // the sum of each tick divided by the number of tests that ran during it
 	ended         []*ticket
 	samples       []string
 }
@@ -134,12 +133,21 @@ func occupy(t testing.TB, d demand, estimate time.Duration) {
 	k := &ticket{name: t.Name(), demand: d, estimate: estimate, arrived: time.Now(), start: make(chan struct{})}
 	tests.add(k)
 	<-k.start
-	began := time.Now()
+	began, before := time.Now(), tests.share()
 	t.Cleanup(func() {
+		t.Attr(testenv.CostAttr, (tests.share() - before).String())
 		k.took = time.Since(began).Round(time.Second)
 		t.Logf("ran for %v, estimate %v", k.took, estimate)
 		tests.end(k)
 	})
+}
+
+// share returns a clock that runs slower the more tests run at once. By that clock, the times of all tests add up to
+// the time of the whole run.
+func (q *queue) share() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.elapsedPerLab
 }
 
 func (q *queue) setLimits(labs, maxLabs int) {
@@ -173,6 +181,11 @@ func (q *queue) end(k *ticket) {
 func (q *queue) admit(now time.Time, usage float64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	running := 0
+	for _, n := range q.running {
+		running += n
+	}
+	q.elapsedPerLab += queueTick / time.Duration(max(running, 1))
 	if q.running[quiet] > 0 {
 		return
 	}

@@ -26,6 +26,9 @@ const TierEnv = "QUORATE_TEST_TIER"
 // DeferredAttr is the attribute of a test that skips because another tier runs it.
 const DeferredAttr = "deferred"
 
+// CostAttr is the attribute with which a parallel test reports the time that it has added to its package's run.
+const CostAttr = "cost"
+
 // Slow keeps a test out of the base tier and of go test -short. Call it if the test waits for seconds of
 // real time, or depends on the machine's speed. Need, NeedRoot, NeedUML and Measure call it.
 func Slow(t testing.TB) {
