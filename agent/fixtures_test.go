@@ -215,6 +215,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "e3c885d8", tokens: true, rs: true, users: true, schema: 9, variables: true, checks: true},
 		{commit: "cf5a36d3", tokens: true, rs: true, users: true, schema: 10, variables: true, checks: true},
 		{commit: "6238b211", tokens: true, rs: true, users: true, schema: 11, variables: true, checks: true},
+		{commit: "c2d9d1ed", tokens: true, rs: true, users: true, schema: 11, variables: true, checks: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()

@@ -24,12 +24,13 @@ import (
 
 // Commits that directors may run when they are upgraded to this tree.
 const (
-	firstRelease  = "506b534"  // its members trust a certificate authority
+	firstRelease  = "506b534"  // 0.6.0: its members trust a certificate authority
 	olderRules    = "47dc9c4"  // the last one with version 3 of the rules (agent/rules/version.go)
-	secondRelease = "c5548a8c" // it gives VIPs a lifetime, and has no bgp block
-	thirdRelease  = "25d85773"
-	fourthRelease = "fa8ea598" // the first with variables and built-in checks
-	lastRelease   = "e3c885d8" // 0.10.0
+	secondRelease = "c5548a8c" // 0.7.0: it gives VIPs a lifetime, and has no bgp block
+	thirdRelease  = "25d85773" // 0.8.0
+	fourthRelease = "fa8ea598" // 0.9.0: the first with variables and built-in checks
+	fifthRelease  = "e3c885d8" // 0.10.0: the last without release_clients
+	lastRelease   = "c2d9d1ed" // 0.11.0
 )
 
 // Each commit must be built first, so the one that is no release is left to the soak.
@@ -37,7 +38,7 @@ var withOlderRules = flag.Bool("older-rules", false, "also upgrade from the last
 
 // rollingFrom returns the commits that can be upgraded while they serve.
 func rollingFrom() []string {
-	commits := []string{secondRelease, thirdRelease, fourthRelease, lastRelease}
+	commits := []string{secondRelease, thirdRelease, fourthRelease, fifthRelease, lastRelease}
 	if *withOlderRules {
 		return append(commits, olderRules)
 	}
@@ -47,11 +48,13 @@ func rollingFrom() []string {
 // noReleaseEnv says why the programs of a release could not be built.
 const noReleaseEnv = "QUORATE_TEST_NO_RELEASE"
 
-// selected says whether a test would run.
+// selected reports whether -run matches a test. If in doubt, it says yes.
 func selected(test string) bool {
-	pattern, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
-	ok, err := regexp.MatchString(pattern, test)
-	return ok || err != nil
+	return slices.ContainsFunc(strings.Split(flag.Lookup("test.run").Value.String(), "|"), func(alternative string) bool {
+		pattern, _, _ := strings.Cut(alternative, "/")
+		ok, err := regexp.MatchString(pattern, test)
+		return ok || err != nil
+	})
 }
 
 // buildReleases builds the releases that the selected tests need, each into a subdirectory of dir.
@@ -63,14 +66,14 @@ func buildReleases(dir string) {
 	if selected("TestUpgradeFromRelease") {
 		commits = append(commits, rollingFrom()...)
 	}
-	if selected("TestSyncInMixedPairWithLastRelease") || selected("TestWaitingClientsWithLastRelease") {
+	if selected("TestSyncInMixedPair") {
 		commits = append(commits, lastRelease)
 	}
-	if selected("TestSyncInMixedPairWithFourthRelease") {
-		commits = append(commits, fourthRelease)
+	if selected("TestSyncInMixedPairWithOlderReleases") {
+		commits = append(commits, thirdRelease, fourthRelease, fifthRelease)
 	}
-	if selected("TestSyncInMixedPair") {
-		commits = append(commits, thirdRelease)
+	if selected("TestWaitingClientsWithOlderRelease") {
+		commits = append(commits, fifthRelease)
 	}
 	slices.Sort(commits)
 	var building sync.WaitGroup
@@ -120,7 +123,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 		t.Run(release, func(t *testing.T) { upgradeFrom(t, release) })
 	}
 	t.Run("join", secondReleaseJoins)
-	for _, release := range []string{thirdRelease, fourthRelease, lastRelease} {
+	for _, release := range []string{thirdRelease, fourthRelease, fifthRelease, lastRelease} {
 		t.Run("leases-"+release, func(t *testing.T) { upgradeWithLeases(t, release) })
 	}
 	t.Run("alert", upgradeWithOpenAlert)
@@ -197,7 +200,7 @@ vrrp_instance VI_1 {
 	}
 }
 
-// A leased VIP stays with its owner, even if the release's vrrp worker leaves no record of its lease, as in 25d85773.
+// A leased VIP stays with its owner, even if the release's vrrp worker leaves no record of its lease, as in 0.8.0.
 func upgradeWithLeases(t *testing.T, release string) {
 	t.Parallel()
 	needReleases(t)
@@ -221,12 +224,16 @@ func upgradeFrom(t *testing.T, release string) {
 	}
 	w.formWith(lab.FormOptions{DefaultPolicy: true}, directors...)
 	conf := w.example("lvs-dr.conf")
-	hasSchema7 := release == fourthRelease || release == lastRelease
+	hasSchema7 := release == fourthRelease || release == fifthRelease || release == lastRelease
 	if hasSchema7 {
 		conf = w.withBuiltInCheck(conf)
 	}
-	if release == lastRelease { // store schema version 9
-		conf = w.write("healing.conf", string(readFile(t, conf))+"cluster {\n heal on\n}\n")
+	newestKeywords := map[string]string{
+		fifthRelease: "cluster {\n heal on\n}\n",                                                                     // store schema version 9
+		lastRelease:  "global_defs {\n lvs_expire_nodest_conn off\n}\ncluster {\n heal on\n release_clients on\n}\n", // 11
+	}
+	if more := newestKeywords[release]; more != "" {
+		conf = w.write("newest.conf", string(readFile(t, conf))+more)
 	}
 	w.ctl("d1", "push", conf)
 	w.owned(15*time.Second, "d1", vip, directors...)

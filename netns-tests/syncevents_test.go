@@ -97,11 +97,14 @@ func TestSyncOfTrio(t *testing.T) {
 }
 
 // Connections survive moves in both directions between an earlier release and this one, and the upgrade.
-func TestSyncInMixedPair(t *testing.T) { syncInMixedPair(t, thirdRelease) }
+func TestSyncInMixedPair(t *testing.T) { syncInMixedPair(t, lastRelease) }
 
-func TestSyncInMixedPairWithFourthRelease(t *testing.T) { syncInMixedPair(t, fourthRelease) }
-
-func TestSyncInMixedPairWithLastRelease(t *testing.T) { syncInMixedPair(t, lastRelease) }
+func TestSyncInMixedPairWithOlderReleases(t *testing.T) {
+	t.Parallel()
+	for _, release := range []string{thirdRelease, fourthRelease, fifthRelease} {
+		t.Run(release, func(t *testing.T) { syncInMixedPair(t, release) })
+	}
+}
 
 func syncInMixedPair(t *testing.T, release string) {
 	needReleases(t)

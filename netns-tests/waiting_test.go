@@ -256,11 +256,11 @@ func TestWaitingClientsStay(t *testing.T) {
 	})
 }
 
-// A director of the last release ignores the lists, and keeps the keyword out of the cluster.
-func TestWaitingClientsWithLastRelease(t *testing.T) {
+// A director of 0.10.0 ignores the lists, and keeps the keyword out of the cluster.
+func TestWaitingClientsWithOlderRelease(t *testing.T) {
 	needReleases(t)
 	s := queuedWaitingSite(t, waitingConf{primary: true}, onRaft)
-	s.install("d2", filepath.Join(os.Getenv(binEnv), lastRelease))
+	s.install("d2", filepath.Join(os.Getenv(binEnv), fifthRelease))
 	s.begin()
 	s.wait(localPort, "d1")
 	switchOver := func(d string) []net.Conn {
