@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -14,17 +15,19 @@ import (
 // scripts has the shell scripts that take the place of built-in checks, by their paths in dir.
 //
 // ds has a finding for each line that keepalived does not know. It is an Error if the text lacks the line's effect.
+// A finding with the code "two-readings" is about a line that keepalived could read differently from quorate. If it is
+// an Error, the text still has that line, and is not safe to run unless its author is trusted.
 func ForKeepalived(main string, src Source, opt Options, dir string) (text string, scripts Files, ds Diagnostics) {
 	opt.Outline = true
 	cfg, _ := Parse(main, src, opt)
-	t := &translator{cfg: cfg, dir: dir, scripts: Files{}}
+	t := &translator{cfg: cfg, dir: dir, scripts: Files{}, guarded: guardedKeywords(), written: map[setting]int{}}
 	syntax.Parse(input(main, src, opt), syntax.Options{}, func(s *syntax.Stmt) {
-		if t.out.Len() > 0 && s.IsBlock && s.Keyword() != "cluster" {
-			t.out.WriteByte('\n')
+		if len(t.lines) > 0 && s.IsBlock && s.Keyword() != "cluster" {
+			t.lines = append(t.lines, "\n")
 		}
 		t.statement(s, 0)
 	})
-	return t.out.String(), t.scripts, t.found
+	return t.preamble + strings.Join(t.lines, ""), t.scripts, t.found
 }
 
 // translator is the state of ForKeepalived.
@@ -32,16 +35,26 @@ type translator struct {
 	cfg     *Config
 	dir     string
 	script  *Script // the last vrrp_script that was opened
-	out     strings.Builder
+	lines   []string
 	scripts Files
 	found   Diagnostics
+
+	guarded    map[string]bool // see guardedKeywords
+	block      int             // identifies the open block
+	written    map[setting]int // the index in lines of each setting that must not be repeated
+	hasCommand bool
+	preamble   string // a script_user that has to precede the commands
 }
 
 // onlyForClusters are the keywords that do nothing on a host outside a cluster.
 var onlyForClusters = []string{"cluster", "flows", "shared_checks"}
 
 func (t *translator) line(depth int, format string, args ...any) {
-	t.out.WriteString(strings.Repeat("    ", depth) + fmt.Sprintf(format, args...) + "\n")
+	t.lines = append(t.lines, indent(depth)+fmt.Sprintf(format, args...)+"\n")
+}
+
+func indent(depth int) string {
+	return strings.Repeat("    ", depth)
 }
 
 func (t *translator) note(s *syntax.Stmt, severity Severity, hint, format string, args ...any) {
@@ -65,14 +78,27 @@ func (t *translator) statement(s *syntax.Stmt, depth int) {
 	case s.Path() == "vrrp_script" && t.script != nil && t.roundsUp(s, depth):
 		return
 	}
-	if !s.IsBlock {
-		t.line(depth, "%s", s.Text())
+	if t.dropsRepeated(s) {
 		return
 	}
-	t.line(depth, "%s {", s.Text())
+	line := s.Text()
+	if s.IsBlock {
+		line += " {"
+	}
+	t.checkReadings(s, indent(depth)+line)
+	if t.placesUser(s, depth) {
+		return
+	}
+	t.line(depth, "%s", line)
+	if !s.IsBlock {
+		return
+	}
+	outer := t.block
+	t.block = cmp.Or(cumulativeBlocks[s.Keyword()], len(t.lines))
 	for _, c := range s.Children {
 		t.statement(c, depth+1)
 	}
+	t.block = outer
 	t.line(depth, "}")
 }
 
@@ -87,7 +113,9 @@ func (t *translator) extension(s *syntax.Stmt, depth int) {
 	case kw == "lvs_expire_nodest_conn":
 		t.note(s, Warning, "under keepalived, the sysctl net.ipv4.vs.expire_nodest_conn decides", "keepalived has no %s", kw)
 	case kw == "lb_kind":
-		t.line(depth, "lvs_method%s", strings.TrimPrefix(s.Text(), kw))
+		line := "lvs_method" + strings.TrimPrefix(s.Text(), kw)
+		t.checkReadings(s, indent(depth)+line)
+		t.line(depth, "%s", line)
 		t.note(s, Warning, "its name there is lvs_method", "keepalived has no lb_kind in a real_server")
 	case inScript && kw == "primary":
 		if !t.script.InitFail {
@@ -123,6 +151,7 @@ func (t *translator) builtInCheck(s *syntax.Stmt, depth int) {
 	}
 	t.scripts[file] = text
 	t.line(depth, "script %q", file)
+	t.hasCommand = true
 	if t.cfg.Global.ScriptUser.V == "" { // with enable_script_security, keepalived would not fall back to root
 		t.line(depth, "user root")
 	}

@@ -32,6 +32,21 @@ func TestLeaveObeysScriptPolicy(t *testing.T) {
 	}
 
 	r.check(os.WriteFile(policy, append([]byte("run "+script+"\n"), strict...), 0o644))
+
+	// The policy allows these lines as quorate reads them, but keepalived would run a program of the operator's choice.
+	for hidden, finding := range map[string]string{
+		`dbus_service_name "` + strings.Repeat("x", 1001) + ` startup_script /bin/evil #"`: "as two lines",
+		"}\nvrrp_script hidden {\nscript \"</dev/null;/bin/evil\"":                         "to a shell",
+	} {
+		tricky := strings.Replace(pushed, "reload_file "+victim, hidden, 1)
+		r.ctl("d1", "push", "--watch", "0", r.write("pushed.conf", tricky))
+		r.expect(r.tryCtl("d1", "leave", "--force", r.file("d1")), 4, "pushed.conf:", finding)
+		r.expect(r.tryCtl("d1", "reload", "--from-cluster"), 4, finding)
+		if now := string(readFile(r, r.file("d1"))); now != own {
+			t.Fatalf("the refused command has written\n%s", now)
+		}
+	}
+	r.ctl("d1", "push", "--watch", "0", r.write("pushed.conf", pushed))
 	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 7, "no systemd: start keepalived")
 	r.startKeepalived("d1")
 	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 0, "has left the cluster")

@@ -45,7 +45,7 @@ func (r *reader) fast(f *frame) bool {
 	if i := strings.IndexByte(text, '\n'); i >= 0 {
 		text, next = text[:i], text[i+1:]
 	}
-	if len(text) > maxKeepalivedLine {
+	if len(text) > MaxKeepalivedLine {
 		return false
 	}
 	var seen uint8

@@ -102,5 +102,5 @@ const (
 	maxSubstitutions  = 1_000_000 // uses of variables
 	maxRepetitions    = 200_000   // values of one ~SEQ
 	maxVariableDepth  = 32
-	maxKeepalivedLine = 1023
+	MaxKeepalivedLine = 1023
 )

@@ -135,11 +135,11 @@ func (r *reader) checkLine(l Line) bool {
 			"the line is too long: it has %d bytes; at most %d are read", len(l.Text), MaxLine)
 		return false
 	}
-	if len(l.Text) > maxKeepalivedLine {
+	if len(l.Text) > MaxKeepalivedLine {
 		r.sink.Warnf(l.Pos, "line-too-long", "",
 			"shorten the line if keepalived also needs to read this file",
 			"the line has %d bytes; keepalived reads at most %d and treats the rest as another line",
-			len(l.Text), maxKeepalivedLine)
+			len(l.Text), MaxKeepalivedLine)
 	}
 	return true
 }

@@ -51,7 +51,11 @@ func (s *Stmt) AppendText(b []byte) []byte {
 	if len(s.Words) == 0 { // an anonymous block
 		return b
 	}
-	b = append(b, Quote(s.Words[0])...)
+	if IsInclude(lex.FirstWord(s.Keyword())) { // without quotes, it would be a directive
+		b = append(b, `"`+s.Keyword()+`"`...)
+	} else {
+		b = append(b, Quote(s.Words[0])...)
+	}
 	if s.Def.HasOwnQuoting() {
 		b = append(b, Literal(s.Glued)...)
 		if s.Rest.Text != "" {

@@ -21,6 +21,7 @@ import (
 	"quorate/config"
 	"quorate/internal/base/textfile"
 	"quorate/internal/program/console"
+	"quorate/internal/program/hostconf"
 )
 
 func Render(c *cli.Session) *cobra.Command {
@@ -168,7 +169,8 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 
 // warnNotInKeepalived names the lines that keepalived would drop, such as a built-in check.
 func warnNotInKeepalived(c *cli.Session, file input.Config, opt config.Options) {
-	_, _, dropped := config.ForKeepalived(file.Main, file.Source, opt, configDir)
+	_, _, found := config.ForKeepalived(file.Main, file.Source, opt, configDir)
+	_, dropped := hostconf.SplitTwoReadings(found)
 	for _, d := range dropped {
 		console.Say(c.Err, "clusterctl: warning: %s: %s\n", console.Clean(d.Pos.String()), console.Clean(d.Message))
 	}

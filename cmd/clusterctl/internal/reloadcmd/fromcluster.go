@@ -99,6 +99,7 @@ func (m *member) vet(draft string, g cluster.Generation) error {
 	files := config.Files{hostconf.Main: f.Text}
 	cfg, _ := config.Parse(hostconf.Main, files, config.Options{ConfigID: m.name})
 	refused := judge.Forbidden(judge.ErrandsOf(cfg), statedir.Policy(m.stateDir), m.name)
+	refused = append(refused, hostconf.TwoReadings(f.Text, m.file.Text)...)
 	_, foreign := hostconf.WithoutForeignPaths(f.Text, m.file.Text)
 	for _, p := range foreign {
 		refused = append(refused, config.Diagnostic{Severity: config.Error, Code: judge.CodeForbidden,

@@ -38,6 +38,8 @@ type keepalivedFile struct {
 	// included are the files that the one at Path includes, and created the scripts that did not exist.
 	included, created []string
 	dropped           []hostconf.ForeignPath
+	// unclear has an error for each line of text that keepalived could read differently from quorate.
+	unclear config.Diagnostics
 }
 
 // unconfinedDir is where the distributions with SELinux want keepalived's scripts. Elsewhere, the policy lets a
@@ -64,8 +66,8 @@ func planFile(c *cli.Session, main string, src config.Source, director, path, co
 			}
 		}
 	}
-	isError := func(d config.Diagnostic) bool { return d.Severity == config.Error }
-	if lost := slices.DeleteFunc(slices.Clone(found), func(d config.Diagnostic) bool { return !isError(d) }); force {
+	unclear, found := hostconf.SplitTwoReadings(found)
+	if lost := errorsIn(found); force {
 		for k := range lost {
 			lost[k].Severity, lost[k].Hint = config.Warning, "because of --force, keepalived runs without it"
 		}
@@ -76,18 +78,24 @@ func planFile(c *cli.Session, main string, src config.Source, director, path, co
 	}
 	own, found := hostconf.Load("", path, configID)
 	text, dropped := hostconf.WithoutForeignPaths(text, own.Text)
-	f = keepalivedFile{Path: path, text: text, scripts: scripts, quiet: withoutNotifications(text), dropped: dropped}
+	f = keepalivedFile{Path: path, text: text, scripts: scripts, quiet: withoutNotifications(text), dropped: dropped,
+		unclear: errorsIn(unclear)}
 	f.cfg, _ = config.Parse(path, config.Files{path: text}, config.Options{})
 	f.included = slices.DeleteFunc(slices.Sorted(maps.Keys(own.Stamp.Files)), func(p string) bool { return p == path })
 	if !found.HasErrors() {
 		files := config.Files{path: own.Text}
 		has, _ := config.Parse(path, files, config.Options{})
-		_, _, foreign := config.ForKeepalived(path, files, config.Options{}, "")
-		if len(diff.Of(has, f.cfg)) == 0 && len(foreign) == 0 {
-			f.text = ""
+		ownText, _, notes := config.ForKeepalived(path, files, config.Options{}, "")
+		if _, foreign := hostconf.SplitTwoReadings(notes); len(diff.Of(has, f.cfg)) == 0 && len(foreign) == 0 {
+			// The comparison leaves out ignored keywords, so keepalived must see nothing of the other text.
+			f.text, f.unclear, f.quiet = "", nil, withoutNotifications(ownText)
 		}
 	}
 	return f, nil
+}
+
+func errorsIn(found config.Diagnostics) config.Diagnostics {
+	return slices.DeleteFunc(slices.Clone(found), func(d config.Diagnostic) bool { return d.Severity != config.Error })
 }
 
 // withoutNotifications returns a result of config.ForKeepalived without the lines that make a starting keepalived

@@ -19,6 +19,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/input"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
 	"quorate/internal/base/pulse"
@@ -76,7 +77,7 @@ func PlanMember(c *cli.Session, g cluster.Generation, name, stateDir, path strin
 	var err error
 	b.keepalivedFile, err = planFile(c, g.Main, config.Files(g.Files), name, path, id, force)
 	if err == nil && b.text != "" {
-		err = refuseForbidden(c, g.Main, config.Files(g.Files), name, stateDir)
+		err = b.refuseForbidden(c, g.Main, config.Files(g.Files), name, stateDir)
 	}
 	return b, err
 }
@@ -98,6 +99,10 @@ func PlanStandalone(c *cli.Session, pid int, force bool) (*HandBack, error) {
 		func(string) config.Source { return files })
 	b := &HandBack{c: c, force: force, clusterd: pid, pidFile: note.PIDFile}
 	b.keepalivedFile, err = planFile(c, note.File, config.Files{note.File: text}, k.ConfigID, note.File, k.ConfigID, force)
+	if err == nil && len(b.unclear) > 0 && !force { // root wrote these lines, and may insist
+		err = input.Invalid(c, b.unclear, config.Files{note.File: text}, "nothing was changed, because keepalived could "+
+			"read these lines differently. Change them and reload, or add --force")
+	}
 	return b, err
 }
 
