@@ -253,7 +253,7 @@ func neutronRouters(t *testing.T, ours bool) {
 	testenv.Need(t, "keepalived", "python3")
 	root := os.Getenv(neutronEnv)
 	if root == "" {
-		testenv.Missing(t, "needs Neutron: run scripts/soak 0 embedders")
+		testenv.Missing(t, "needs Neutron: run scripts/soak release/embedders")
 	}
 	w := newWorld(t, "d1")
 	t.Log(w.shellOn("d1", fmt.Sprintf(`unshare -mpf --mount-proc sh -ec 'mount --bind %s /usr/sbin/keepalived

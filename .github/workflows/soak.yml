@@ -10,8 +10,12 @@ permissions:
 
 jobs:
   soak:
+    strategy:
+      fail-fast: false
+      matrix:
+        jobs: [search, release]
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 210
     container:
       image: golang:1.26-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=8g
@@ -22,14 +26,12 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Allow user namespaces
         run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
-      - run: make soak SOAK=search
-        timeout-minutes: 345
+      - run: make soak SOAK=${{ matrix.jobs }}
       - if: always()
         uses: actions/upload-artifact@v4
         with:
-          name: soak
+          name: soak-${{ matrix.jobs }}
           path: |
-            scripts/soak-record
             build/soak
             build/swarm
             **/testdata/fuzz

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -28,14 +29,18 @@ func (j soakJob) runs(pkg, test string) bool {
 	})
 }
 
-// soakJobs returns the jobs that run a fuzz target or the long versions of tests.
-func soakJobs(t *testing.T) (jobs []soakJob) {
-	out, err := exec.Command("../../../scripts/soak-jobs").Output()
+func listJobs(t *testing.T) string {
+	out, err := exec.CommandContext(t.Context(), "../../../scripts/soak-jobs").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(out)
+}
+
+// soakJobs returns the jobs that run a fuzz target or the long versions of tests.
+func soakJobs(t *testing.T) (jobs []soakJob) {
 	seen := map[string]bool{}
-	for line := range strings.Lines(string(out)) {
+	for line := range strings.Lines(listJobs(t)) {
 		words := strings.Fields(strings.ReplaceAll(line, "'", ""))
 		j := soakJob{name: words[0], run: regexp.MustCompile("^Test"), skip: regexp.MustCompile("^$")}
 		if seen[j.name] {
@@ -141,6 +146,24 @@ func testSources(t *testing.T) map[string]mentions {
 		t.Fatal(err)
 	}
 	return pkgs
+}
+
+// The jobs of a release leave a sixth of their three hours for a slower machine.
+func TestReleaseSoakFitsItsTime(t *testing.T) {
+	const limit = 9000
+	total := 0
+	for line := range strings.Lines(listJobs(t)) {
+		if strings.HasPrefix(line, "release/") {
+			seconds, err := strconv.Atoi(strings.TrimSpace(line[strings.LastIndexByte(line, '#')+1:]))
+			if err != nil {
+				t.Errorf("this job lacks its seconds: %s", line)
+			}
+			total += seconds
+		}
+	}
+	if total == 0 || total > limit {
+		t.Errorf("the release jobs take %d s, and may take %d s: move some below extra/", total, limit)
+	}
 }
 
 func TestSoakJobsCoverTheTests(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 // fakeJobs replaces scripts/soak-jobs. A job notes its name and seed, and runs the script build/NAME if there is one.
 const fakeJobs = `#!/bin/sh
-[ $# != 0 ] || exec printf '%s command\n' a b/1 b/12 $MORE_JOBS
+[ $# != 0 ] || exec printf '%s command\n' a b/1 b/12
 echo "$1 $2" | tee -a build/ran
 [ ! -e "build/$1" ] || . "build/$1"
 `
@@ -37,9 +37,9 @@ func newSoakRepo(t *testing.T) soakRepo {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.expect(0, `mkdir -p scripts build/b; cp "$1/scripts/soak" scripts; cp "$1/.gitattributes" .
-		printf %s "$2" >scripts/soak-jobs; chmod +x scripts/*; : >scripts/soak-record; echo /build >.gitignore; echo 1.0 >VERSION
-		git init -q; git checkout -qb main; git add .; git commit -qm first; git tag first`, root, fakeJobs)
+	r.expect(0, `mkdir -p scripts build/b; cp "$1/scripts/soak" scripts
+		printf %s "$2" >scripts/soak-jobs; chmod +x scripts/*; echo /build >.gitignore; echo 1.0 >VERSION
+		git init -q; git checkout -qb main; git add .; git commit -qm first`, root, fakeJobs)
 	return r
 }
 
@@ -76,120 +76,70 @@ func (r soakRepo) ran(want ...string) (seeds []string) {
 	return seeds
 }
 
-// due checks how the lines begin that "since" prints.
-func (r soakRepo) due(commit string, want ...string) {
-	r.Helper()
-	got := slices.Collect(strings.Lines(r.expect(min(len(want), 1), "scripts/soak since $1 2>/dev/null", commit)))
-	if !slices.EqualFunc(got, want, strings.HasPrefix) {
-		r.Fatalf("since %s: got %q, want %q", commit, got, want)
-	}
-}
-
-func TestSoakRunsOldestFirst(t *testing.T) {
+// A run resumes with its seed, and begins again when the sources or the seed change.
+func TestSoakResumes(t *testing.T) {
 	r := newSoakRepo(t)
 	r.expect(0, "scripts/soak b/1")
-	first := r.ran("b/1")[0]
-	r.expect(0, "scripts/soak 1h")
-	if s := r.ran("a", "b/12", "b/1"); s[0] != first || s[1] != first || s[2] != first {
-		t.Errorf("seeds %v after %s: the parts of a table must share a seed", s, first)
+	first := r.ran("b/1")
+	r.expect(0, "scripts/soak a b")
+	if seeds := r.ran("a", "b/12"); seeds[0] != first[0] || seeds[1] != first[0] {
+		t.Errorf("the seeds are %v after %v", seeds, first)
 	}
-	// The record travels with the repository. The time limit leaves room for one job.
-	r.expect(0, `git commit -qam record; git clone -q . build/clone; cd build/clone
-		scripts/soak since first; scripts/soak 0; scripts/soak 0; mv build/ran ..`)
-	r.ran("a", "b/12")
-	r.expect(0, "scripts/soak b b/1")
-	r.ran("b/12", "b/1")
-	r.expect(0, `git commit -qam here; git -C build/clone commit -qam there
-		git pull -q --no-rebase --no-edit build/clone; scripts/soak 1h`)
-	r.ran("a", "b/12", "b/1")
-	// A job that took an hour does not start when less is left.
-	r.expect(0, `sed -i 's, b/12 passed [0-9]*, b/12 passed 3600,' scripts/soak-record; scripts/soak 1h`)
-	r.ran("a")
-}
-
-func TestSoakSeeds(t *testing.T) {
-	r := newSoakRepo(t)
-	r.expect(0, `export MORE_JOBS=search/x; scripts/soak a search; scripts/soak search
-		echo 1.1 >VERSION; scripts/soak a`)
-	if s := r.ran("a", "search/x", "search/x", "a"); len(slices.Compact(slices.Sorted(slices.Values(s)))) != 4 {
-		t.Errorf("seeds %v: each search and each version must have a new one", s)
+	r.expect(0, "scripts/soak a b; [ ! -e build/ran ]")
+	for _, change := range []string{"echo 1.1 >VERSION", "echo 1.2 >VERSION", "git commit -qam next", "echo >new.go"} {
+		r.expect(0, change+"; scripts/soak a")
+		r.ran("a")
+	}
+	r.expect(0, "SEED=0 scripts/soak a")
+	if seeds := r.ran("a"); seeds[0] != "0" {
+		t.Errorf("the seed is %v", seeds)
+	}
+	for _, bad := range []string{"scripts/soak", "scripts/soak b/2", "SEED=x scripts/soak a"} {
+		r.expect(2, bad)
 	}
 }
 
-func TestSoakRecordStaysShort(t *testing.T) {
+// A failed job does not stop the others, and is not tried again.
+func TestSoakKeepsFailure(t *testing.T) {
 	r := newSoakRepo(t)
-	r.expect(0, `for seed in 1 2; do SEED=$seed scripts/soak 1h; done
-		echo exit 1 >build/a; for seed in 3 3 4; do ! SEED=$seed scripts/soak a; done
-		rm build/a; SEED=4 scripts/soak a
-		touch new.go; for seed in 5 6; do SEED=$seed scripts/soak b/1; done`)
-	const want = "a failed 3\na passed 4\nb/1 passed 2\nb/1 passed 6\nb/12 passed 2\n"
-	if got := r.expect(0, "grep -v '^#' scripts/soak-record | cut -d' ' -f2,3,5"); got != want {
-		t.Errorf("the record has\n%swant\n%s", got, want)
+	r.expect(1, "echo 'exit 1' >build/a; scripts/soak a b")
+	seed := r.ran("a", "b/1", "b/12")[0]
+	out := r.expect(1, "rm build/a; scripts/soak a b")
+	if r.expect(0, "[ ! -e build/ran ]"); !strings.Contains(out, "scripts/soak-jobs a "+seed) {
+		t.Errorf("the output lacks the replay:\n%s", out)
 	}
-}
-
-func TestSoakAfterFailure(t *testing.T) {
-	r := newSoakRepo(t)
-	out := r.expect(1, "echo 'echo broken; exit 1' >build/a; scripts/soak 1h")
-	replay := fmt.Sprintf("SEED=%s scripts/soak a", r.ran("a", "b/1", "b/12")[0])
-	if !strings.Contains(out, replay+"\n") {
-		t.Errorf("the output lacks %q:\n%s", replay, out)
-	}
-	r.expect(0, "grep -q broken build/soak/a/*.log")
-	// The failing job does not starve the others in short runs.
-	r.expect(0, "SEED=7 scripts/soak 0 || scripts/soak 0; scripts/soak 0")
-	r.ran("a", "b/1", "b/12")
-	// A pass with another seed does not clear a failure, nor does a later commit.
-	r.expect(0, "rm build/a; git commit -qam fix; SEED=8 scripts/soak a; SEED=7 scripts/soak a")
-	r.due("HEAD", "a failed; "+replay+"\n", "b/1 passed on", "b/12 passed on")
-	r.due("first", "a failed; "+replay+"\n")
-	r.expect(0, replay)
-	r.due("first")
 }
 
 func TestSoakCountsOnlyRealPasses(t *testing.T) {
-	r := newSoakRepo(t)
-	r.due("first", "a never ran", "b/1 never ran", "b/12 never ran")
-	r.expect(0, "scripts/soak b")
-	for _, output := range []string{"    --- SKIP: TestX/y (0.00s)", "ok quorate/x 0.1s [no tests to run]"} {
-		r.expect(1, `echo "echo '$1'" >build/a; scripts/soak a`, output)
-		r.due("first", "a skipped")
-	}
-	for _, script := range []string{
-		"rm build/a; touch new.go; scripts/soak a; rm new.go",
-		"echo touch new.go >build/a; scripts/soak a; rm new.go",
-		"echo git commit -qm meanwhile --allow-empty >build/a; scripts/soak a",
-	} {
-		r.expect(0, script)
-		r.due("first", "a passed on")
-	}
-	// A pass counts neither for a later commit, nor after its own commit has been rewritten.
-	r.expect(0, "rm build/a; mkdir -p x/testdata/fuzz/FuzzX; touch x/testdata/fuzz/FuzzX/input; scripts/soak a")
-	r.due("first")
-	r.due("HEAD", "b/1 passed on", "b/12 passed on")
-	r.expect(0, "git tag old; git commit -q --amend --allow-empty -m rewritten")
-	r.due("first", "a passed on")
-	for _, args := range []string{"since old", "since nothing", "since", "b/", "1d", "1h c", ""} {
-		r.expect(2, "scripts/soak "+args)
+	for name, job := range map[string]string{"skip": "echo '    --- SKIP: TestX'", "no test": "echo no tests to run",
+		"edit": "echo 2 >VERSION", "out of time": "exec sleep 600"} {
+		t.Run(name, func(t *testing.T) {
+			r := newSoakRepo(t)
+			limit := map[bool]string{true: "2s", false: "1h"}[name == "out of time"]
+			r.expect(1, fmt.Sprintf(`echo "$1" >build/a; scripts/soak %s a`, limit), job)
+			r.expect(0, "rm -f build/a build/ran; git checkout -q .; scripts/soak a")
+			r.ran("a")
+		})
 	}
 }
 
 func TestSoakInterrupted(t *testing.T) {
 	r := newSoakRepo(t)
-	soak := r.command(`echo 'echo $$ >build/pid; exec sleep 600' >build/a; exec scripts/soak 1h`)
+	soak := r.command(`echo 'echo $$ >build/pid; exec sleep 600' >build/b/1; exec scripts/soak a b`)
 	if err := soak.Start(); err != nil {
 		t.Fatal(err)
 	}
-	poll.Eventually(t, "the first job", r.test("[ -s build/pid ]"))
+	poll.Eventually(t, "the second job", r.test("[ -s build/pid ]"))
 	r.expect(2, "scripts/soak b") // one soak at a time
-	soak.Process.Signal(syscall.SIGTERM)
+	if err := soak.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
 	if err := soak.Wait(); err == nil {
 		t.Error("an interrupted soak exited with 0")
 	}
 	poll.Eventually(t, "the end of the job", r.test("! grep -qs sleep /proc/$(cat build/pid)/cmdline"))
-	r.due("first", "a interrupted", "b/1 never ran", "b/12 never ran")
-	r.expect(0, "scripts/soak 0")
-	r.ran("a", "b/1")
+	r.expect(0, "rm build/b/1; scripts/soak a b")
+	r.ran("a", "b/1", "b/1", "b/12")
 }
 
 func (r soakRepo) test(script string) func() error {
