@@ -16,7 +16,7 @@ import (
 //
 // ds has a finding for each line that keepalived does not know. It is an Error if the text lacks the line's effect.
 // A finding with the code "two-readings" is about a line that keepalived could read differently from quorate. If it is
-// an Error, the text still has that line, and is not safe to run unless its author is trusted.
+// an Error, the text still has that line, which is in Instead, and is not safe to run unless its author is trusted.
 func ForKeepalived(main string, src Source, opt Options, dir string) (text string, scripts Files, ds Diagnostics) {
 	opt.Outline = true
 	cfg, _ := Parse(main, src, opt)

@@ -52,6 +52,7 @@ func (t *translator) twoReadings(s *syntax.Stmt, severity Severity, m misreading
 func (t *translator) checkReadings(s *syntax.Stmt, line string) {
 	if m := cmp.Or(misreadLine(line), t.misreadNesting(s), misreadCommand(s), misreadValue(s)); m.what != "" {
 		t.twoReadings(s, Error, m)
+		t.found[len(t.found)-1].Instead = line
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // An operator's push must not reach root's keepalived past the script policy.
@@ -22,6 +23,7 @@ func TestLeaveObeysScriptPolicy(t *testing.T) {
 	r.check(os.WriteFile(policy, append([]byte("run "+script+"\n"), strict...), 0o644))
 	victim := r.write("victim", "precious")
 	pushed := strings.NewReplacer("script_user root", "script_user root\nreload_file "+victim,
+		"vrrp_instance", "vrrp_script port {\nscript \"</dev/tcp/127.0.0.1/1\"\n}\nvrrp_instance",
 		"interface eth0", "interface eth0\nnotify_fault "+script).Replace(r.ctl("d1", "get", "--show-secrets"))
 	r.ctl("d1", "push", "--watch", "0", r.write("pushed.conf", pushed))
 	r.check(os.WriteFile(policy, strict, 0o644))
@@ -51,6 +53,27 @@ func TestLeaveObeysScriptPolicy(t *testing.T) {
 	r.startKeepalived("d1")
 	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 0, "has left the cluster")
 	if now := string(readFile(r, r.file("d1"))); !strings.Contains(now, script) || string(readFile(r, victim)) != "precious" {
+		t.Errorf("keepalived runs\n%s", now)
+	}
+}
+
+// Without clusterd nobody can edit a refused configuration, so --force leaves the host with its own file.
+func TestLeaveWithRefusedFileAndNoDaemon(t *testing.T) {
+	t.Parallel()
+	r := newRoad(t, []string{"d1"})
+	r.elect(nil, "d1")
+	r.convert("d1", "")
+	own := string(readFile(r, r.file("d1")))
+	pushed := strings.Replace(r.ctl("d1", "get", "--show-secrets"), "script_user root",
+		"script_user root\nrouter_id "+strings.Repeat("x", 1100), 1)
+	r.ctl("d1", "push", "--watch", "0", r.write("pushed.conf", pushed))
+	r.end("d1", "clusterd", termSignal)
+	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 4, "as two lines", "clusterd, which is down", "--force")
+	r.expect(r.tryCtl("d1", "leave", "--force", r.file("d1")), 7, "as it is", "no systemd: start keepalived")
+	r.startKeepalived("d1")
+	r.owned(20*time.Second, "d1", vip, "d1")
+	r.expect(r.tryCtl("d1", "leave", "--force", r.file("d1")), 0)
+	if now := string(readFile(r, r.file("d1"))); now != own {
 		t.Errorf("keepalived runs\n%s", now)
 	}
 }

@@ -63,7 +63,7 @@ func tricks(place string) []string {
 		"notification_email {\n<WORD>\nnotify_fifo_script /bin/evil\n}", "dbus_service_name <WORD>"}
 	return map[string][]string{
 		"GLOBAL": global, "LATE": global,
-		"SCRIPT": {"script <CMD>", "user nobody", "user root"},
+		"SCRIPT": {"script <CMD>", `script "</dev/null;/bin/evil"`, "user nobody", "user root"},
 		"MISC":   {"misc_path <CMD>", "user nobody", "user root"},
 		"SERVER": {"notify_up <CMD>", "notify_down <CMD>"},
 		"TOP": {"vrrp_script chk {\nscript <CMD>\n}", "vrrp_script <WORD> {\nscript <CMD>\n}",

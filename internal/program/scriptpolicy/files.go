@@ -21,7 +21,7 @@ func (p *Policy) Writes(path string) (string, error) {
 		return at, nil
 	}
 	// Suggest the file only: its directory may hold scripts.
-	return "", &Forbidden{"write " + path, "write " + path, p.path}
+	return "", p.forbidsFile("write", path)
 }
 
 // Reads checks whether a pushed configuration may read a file. The content could otherwise leak
@@ -43,7 +43,15 @@ func (p *Policy) Reads(path string) error {
 	if covers(r.read, at) || covers(r.write, at) {
 		return nil
 	}
-	return &Forbidden{"read " + path, "read " + path, p.path}
+	return p.forbidsFile("read", path)
+}
+
+// forbidsFile suggests a line only if it would be valid.
+func (p *Policy) forbidsFile(verb, path string) error {
+	if !filepath.IsAbs(path) {
+		return fmt.Errorf("the script policy does not allow a pushed configuration to %s %s: use an absolute path", verb, path)
+	}
+	return &Forbidden{verb + " " + path, verb + " " + path, p.path}
 }
 
 // resolved resolves symbolic links in the directory part: /bin/sh becomes /usr/bin/sh.

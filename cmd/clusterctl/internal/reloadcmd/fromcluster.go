@@ -108,7 +108,8 @@ func (m *member) vet(draft string, g cluster.Generation) error {
 			Hint:    "delete the line with clusterctl edit, or add it to this host's file yourself"})
 	}
 	if refused.HasErrors() {
-		return input.Invalid(m.c, refused, files, "nothing was changed. Follow the hints above, and try again")
+		return input.Invalid(m.c, refused, files, "nothing was changed. These are lines of the file that would be "+
+			"written; to change them: clusterctl edit")
 	}
 	return nil
 }

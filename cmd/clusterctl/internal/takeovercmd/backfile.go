@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -40,6 +41,8 @@ type keepalivedFile struct {
 	dropped           []hostconf.ForeignPath
 	// unclear has an error for each line of text that keepalived could read differently from quorate.
 	unclear config.Diagnostics
+	// own is the plan to keep the file at Path, if keepalived can run that.
+	own *keepalivedFile
 }
 
 // unconfinedDir is where the distributions with SELinux want keepalived's scripts. Elsewhere, the policy lets a
@@ -78,24 +81,46 @@ func planFile(c *cli.Session, main string, src config.Source, director, path, co
 	}
 	own, found := hostconf.Load("", path, configID)
 	text, dropped := hostconf.WithoutForeignPaths(text, own.Text)
-	f = keepalivedFile{Path: path, text: text, scripts: scripts, quiet: withoutNotifications(text), dropped: dropped,
-		unclear: errorsIn(unclear)}
+	f = keepalivedFile{Path: path, text: withBash(text), scripts: scripts, dropped: dropped, unclear: errorsIn(unclear)}
+	f.quiet = withoutNotifications(f.text)
 	f.cfg, _ = config.Parse(path, config.Files{path: text}, config.Options{})
 	f.included = slices.DeleteFunc(slices.Sorted(maps.Keys(own.Stamp.Files)), func(p string) bool { return p == path })
-	if !found.HasErrors() {
-		files := config.Files{path: own.Text}
-		has, _ := config.Parse(path, files, config.Options{})
-		ownText, _, notes := config.ForKeepalived(path, files, config.Options{}, "")
-		if _, foreign := hostconf.SplitTwoReadings(notes); len(diff.Of(has, f.cfg)) == 0 && len(foreign) == 0 {
-			// The comparison leaves out ignored keywords, so keepalived must see nothing of the other text.
-			f.text, f.unclear, f.quiet = "", nil, withoutNotifications(ownText)
+	if found.HasErrors() || own.Text == "" {
+		return f, nil
+	}
+	files := config.Files{path: own.Text}
+	ownText, _, notes := config.ForKeepalived(path, files, config.Options{}, "")
+	if _, foreign := hostconf.SplitTwoReadings(notes); len(foreign) == 0 {
+		f.own = &keepalivedFile{Path: path, quiet: withoutNotifications(ownText)}
+		f.own.cfg, _ = config.Parse(path, files, config.Options{})
+		// The comparison leaves out ignored keywords, so keepalived must see nothing of the other text.
+		if len(diff.Of(f.own.cfg, f.cfg)) == 0 && f.text == text {
+			return *f.own, nil
 		}
 	}
+	trusted := strings.FieldsFunc(ownText, func(r rune) bool { return r == '\n' }) // root wrote these
+	f.unclear = slices.DeleteFunc(f.unclear, func(d config.Diagnostic) bool { return slices.Contains(trusted, d.Instead) })
 	return f, nil
 }
 
 func errorsIn(found config.Diagnostics) config.Diagnostics {
 	return slices.DeleteFunc(slices.Clone(found), func(d config.Diagnostic) bool { return d.Severity != config.Error })
+}
+
+// bash runs the commands that test a port by opening it. keepalived gives them to /bin/sh, which may lack that feature.
+const bash, portTest = "/bin/bash", `</dev/(?:tcp|udp)/[\w.:-]+/\w+`
+
+var (
+	portTestLine     = regexp.MustCompile(`(?m)^( *(?:script|misc_path)) "?(` + portTest + `)"?$`)
+	portTestWithBash = regexp.MustCompile(`^` + bash + "\x00-c\x00" + portTest + `$`)
+)
+
+// withBash returns a result of config.ForKeepalived in which such commands work.
+func withBash(text string) string {
+	if sh, _ := filepath.EvalSymlinks("/bin/sh"); filepath.Base(sh) == "bash" {
+		return text
+	}
+	return portTestLine.ReplaceAllString(text, `$1 "`+bash+` -c '$2'"`)
 }
 
 // withoutNotifications returns a result of config.ForKeepalived without the lines that make a starting keepalived

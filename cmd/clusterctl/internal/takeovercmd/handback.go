@@ -78,8 +78,25 @@ func PlanMember(c *cli.Session, g cluster.Generation, name, stateDir, path strin
 	b.keepalivedFile, err = planFile(c, g.Main, config.Files(g.Files), name, path, id, force)
 	if err == nil && b.text != "" {
 		err = b.refuseForbidden(c, g.Main, config.Files(g.Files), name, stateDir)
+		if err != nil && b.clusterd == 0 {
+			err = b.withoutEditing(err)
+		}
 	}
 	return b, err
+}
+
+// withoutEditing handles a refused configuration while clusterd is down, so that nobody can edit it.
+func (b *HandBack) withoutEditing(refusal error) error {
+	if b.force && b.own != nil {
+		console.Say(b.c.Err, "clusterctl: warning: because of --force, keepalived runs %s as it is, without the "+
+			"cluster's changes\n", b.Path)
+		b.keepalivedFile = *b.own
+		return nil
+	}
+	e := api.AsError(refusal)
+	e.Hint += ". That needs clusterd, which is down. To go without it, make " + b.Path + " a file that keepalived can " +
+		"run, and add --force: keepalived then gets that file as it is"
+	return e
 }
 
 // PlanStandalone prepares the hand-back of a daemon that runs under the name keepalived. It changes nothing.
@@ -212,7 +229,8 @@ func (b *HandBack) startKeepalived(ctx context.Context) (err error) {
 	}
 	if !hasSystemd() {
 		b.written = false // the user needs the file
-		return fmt.Errorf("this host has no systemd: start keepalived with %s, then repeat the command", b.Path)
+		return fmt.Errorf("this host has no systemd: start keepalived with %s, which is up to date now, then "+
+			"repeat the command", b.Path)
 	}
 	if b.clusterd == 0 {
 		deleteFence()

@@ -38,7 +38,8 @@ func (f *keepalivedFile) obeysPolicy(c *cli.Session, main string, src config.Sou
 	}
 	errands := judge.ErrandsOf(cfg)
 	errands.Programs = slices.DeleteFunc(errands.Programs, func(p config.Program) bool {
-		return len(p.Argv) == 1 && f.scripts[p.Argv[0]] != "" // it replaces a built-in check
+		replacesBuiltIn := len(p.Argv) == 1 && f.scripts[p.Argv[0]] != ""
+		return replacesBuiltIn || p.Block != "" && portTestWithBash.MatchString(strings.Join(p.Argv, "\x00"))
 	})
 	for k, p := range errands.Programs {
 		errands.Programs[k].Argv = slices.Concat([]string{asServiceFinds(p.Argv[0])}, p.Argv[1:])
