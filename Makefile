@@ -23,7 +23,7 @@ TIMEOUT   ?= 40m
 STAGE     := build/stage
 
 .PHONY: all build stage install uninstall demo test test-cluster test-release test-kernel test-rest test-all test-fast
-.PHONY: golden bench soak lint release peers clean
+.PHONY: lab turn golden bench soak lint release peers clean
 all: build stage
 
 build:
@@ -62,8 +62,19 @@ test-all: test
 	$(MAKE) test-rest
 
 # The tiers after "make test", in one run, so that they share the CPUs. BESIDE is a command for the idle CPU time.
+# SHARES are those of scripts/rotation, or "turn" for what CI runs.
+SHARES ?= core,1,2,3,4
 test-rest: peers
-	scripts/test -timeout $(TIMEOUT) -tier cluster,release,kernel -complete -beside '$(BESIDE)'
+	scripts/test -timeout $(TIMEOUT) -tier cluster,release,kernel -complete -shares $(SHARES) -beside '$(BESIDE)'
+
+# One test or subtest of any package, tier and share: make lab LAB=TestScenarios/link-and-script
+lab: peers
+	scripts/lab '$(LAB)'
+
+# Begins a submission: CI gets the quarter after that of LANDED, the last commit that has passed CI.
+LANDED ?= @{upstream}
+turn:
+	scripts/turn '$(LANDED)'
 
 # Rewrites the golden files of the packages in GOLDEN. Review the diff.
 GOLDEN ?= ./...
@@ -78,7 +89,7 @@ test-fast:
 bench: build
 	bench/run
 
-# Long tests that CI does not wait for. SOAK is the time for them, or jobs, or both. The searches take three hours.
+# Long tests that CI does not wait for. SOAK is search, release, extra, or a job of scripts/soak-jobs.
 SOAK ?= search
 soak: peers
 	scripts/soak $(SOAK)

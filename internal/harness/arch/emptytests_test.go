@@ -23,7 +23,7 @@ func TestNoTestReturnsAtOnce(t *testing.T) {
 		}
 		for _, at := range earlyReturns(file) {
 			t.Errorf("%s: the test returns before it has used its *testing.T, and would count as passed; "+
-				"list it in scripts/long-tests, or skip it with package testenv", set.Position(at))
+				"give it the share long in scripts/rotation, or skip it with package testenv", set.Position(at))
 		}
 	}
 }

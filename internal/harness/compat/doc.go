@@ -46,8 +46,9 @@
 //
 // Commit the four new files, and delete the released names from testdata/new-names.txt. From then on,
 // scripts/apidiff also compares the exported Go names with that release, and the tests of cmd/clusterlab
-// also run its scenario files. Add the commit to TestStateFixtures and to TestUpgradeFromRelease. Never
-// edit a list: "tool verify" generates them again and compares.
+// also run its scenario files. Add the commit to TestStateFixtures, make it lastRelease in netns-tests and
+// the release of the soak job release/downgrade. Never edit a list:
+// "tool verify" generates them again and compares.
 //
 // A release closes its store schema version: a keyword or store key that it does not know needs the next
 // one, see package rules.

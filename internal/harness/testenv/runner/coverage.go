@@ -47,8 +47,21 @@ func saveBase(results []*result) error {
 	return os.WriteFile(basePath, text, 0o644)
 }
 
-// checkCoverage fails unless every test is among the results, has run in the last make test, or is long.
-func checkCoverage(pkgs []pkg, results []*result, long []longTest) error {
+// restrict removes the tests that a selection leaves to other runs, and adds the subtests that it names.
+func (c coverage) restrict(s selection) {
+	for u := range s.rows {
+		if _, known := c[u.String()]; u.test != "" && !known {
+			c[u.String()] = false
+		}
+	}
+	maps.DeleteFunc(c, func(key string, ran bool) bool {
+		path, test, _ := strings.Cut(key, " ")
+		return !ran && !s.hasTest(path, test)
+	})
+}
+
+// checkCoverage fails unless every selected test is among the results, or has run in the last make test.
+func checkCoverage(pkgs []pkg, results []*result, s selection) error {
 	c := coverage{}
 	text, err := os.ReadFile(basePath)
 	if err == nil {
@@ -58,10 +71,10 @@ func checkCoverage(pkgs []pkg, results []*result, long []longTest) error {
 		return fmt.Errorf("run make test first: %w", err)
 	}
 	c.add(pkgs, results)
-	c.excuse(long)
+	c.restrict(s)
 	if missing := c.leftOut(); len(missing) > 0 {
 		return fmt.Errorf("no tier has run these tests:\n%s", strings.Join(missing, "\n"))
 	}
-	fmt.Printf("the tiers together cover %d tests and subtests: all but the %d in %s\n", len(c), len(long), longPath)
+	fmt.Printf("with make test, %d tests and subtests have run, which is all of the shares %v\n", len(c), s.shares)
 	return nil
 }

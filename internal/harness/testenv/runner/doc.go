@@ -4,6 +4,7 @@
 // It never repeats a test. It fails if a test fails, if any output reports a data race, or if a test
 // is skipped while CI=true.
 //
-// plan.go decides how each package runs, run.go starts go test and reads its output, report.go
-// prints the summary, long.go leaves tests to the soak, and coverage.go checks that no others are left out.
+// plan.go decides how each package runs, run.go starts go test and reads its output, and report.go prints the
+// summary. rotation.go divides the tests into shares, turn.go chooses those of a submission, selection.go narrows the
+// jobs to them, and coverage.go checks that none of their tests was left out.
 package main

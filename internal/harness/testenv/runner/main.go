@@ -16,16 +16,18 @@ import (
 )
 
 const (
-	logPath    = "build/test.log"
-	budgetPath = "scripts/budget"
+	logPath      = "build/test.log"
+	measuredPath = "build/rotation"
 )
 
 var (
-	timeout  = flag.Duration("timeout", 40*time.Minute, "time limit of each package")
-	tierList = flag.String("tier", "base,cluster,release,kernel", "the tiers to run")
-	complete = flag.Bool("complete", false, "fail if a test has run neither now nor in the last make test")
-	beside   = flag.String("beside", "", "a shell `command` that must succeed too, and gets the idle CPU time")
-	width    = flag.Int("p", runtime.GOMAXPROCS(0), "how many shared packages run at once")
+	timeout   = flag.Duration("timeout", 40*time.Minute, "time limit of each package")
+	tierList  = flag.String("tier", "base,cluster,release,kernel", "the tiers to run")
+	shareList = flag.String("shares", "core,1,2,3,4", "the shares of "+rotationPath+" to run, or turn for those of "+turnPath)
+	dryRun    = flag.Bool("n", false, "print the jobs, and run nothing")
+	complete  = flag.Bool("complete", false, "fail if a test of the shares has run neither now nor in the last make test")
+	beside    = flag.String("beside", "", "a shell `command` that must succeed too, and gets the idle CPU time")
+	width     = flag.Int("p", runtime.GOMAXPROCS(0), "how many shared packages run at once")
 )
 
 func main() {
@@ -53,24 +55,31 @@ func run(patterns []string) (ok bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	jobs, err := selectJobs(pkgs, everything)
+	s, err := selectShares(pkgs, everything)
 	if err != nil {
 		return false, err
 	}
-	var long []longTest
-	if everything {
-		if long, err = readLongTests(); err != nil {
-			return false, err
-		}
+	jobs, err := selectJobs(pkgs, s, everything)
+	if err != nil {
+		return false, err
 	}
-	results, phases, err := runJobs(leaveOut(jobs, long))
+	if *dryRun {
+		for _, j := range jobs {
+			fmt.Printf("%s: %v\n", j.tier, strings.TrimSpace(j.String()+" "+j.run))
+		}
+		return true, nil
+	}
+	results, phases, err := runJobs(jobs)
+	if err == nil {
+		err = os.WriteFile(measuredPath, []byte(s.measured(results, *width).String()), 0o644)
+	}
 	if err != nil {
 		return false, err
 	}
 	ok = report(os.Stdout, results, phases, testenv.CI())
 	switch {
 	case *complete:
-		err = checkCoverage(pkgs, results, long)
+		err = checkCoverage(pkgs, results, s)
 	case everything && testenv.Tier(*tierList) == testenv.Base:
 		err = saveBase(results)
 	}
@@ -140,27 +149,40 @@ func runJobs(jobs []job) ([]*result, []phase, error) {
 	return results, phases, nil
 }
 
+// selectShares returns the shares that the flags ask for. Packages that are named run in full.
+func selectShares(pkgs []pkg, everything bool) (selection, error) {
+	r, err := readRotation()
+	switch {
+	case err != nil:
+		return selection{}, err
+	case !everything:
+		return selection{rotation: r, shares: allShares}, nil
+	case *shareList == "turn":
+		return selectTurn(os.Stdout, r, pkgs)
+	}
+	s := selection{rotation: r}
+	for name := range strings.SplitSeq(*shareList, ",") {
+		if !slices.Contains(allShares, share(name)) {
+			return s, fmt.Errorf("-shares %q: want turn, or one or more of %v, separated by commas", name, allShares)
+		}
+		s.shares = append(s.shares, share(name))
+	}
+	return s, nil
+}
+
 // selectJobs returns the jobs that the flags ask for.
-func selectJobs(pkgs []pkg, withScripts bool) ([]job, error) {
-	text, err := os.ReadFile(budgetPath)
-	if err != nil {
-		return nil, err
-	}
-	budgets, err := parseBudgets(string(text))
-	if err != nil {
-		return nil, err
-	}
+func selectJobs(pkgs []pkg, s selection, withScripts bool) ([]job, error) {
 	tiers := strings.Split(*tierList, ",")
 	for _, tier := range tiers {
 		if !slices.Contains(allTiers, testenv.Tier(tier)) {
 			return nil, fmt.Errorf("-tier %q: want one or more of %v, separated by commas", tier, allTiers)
 		}
 	}
-	jobs, _ := plan(pkgs, budgets)
+	jobs, _ := plan(pkgs, s.packageCosts())
 	if withScripts {
 		jobs = append(jobs, scripts...)
 	}
-	jobs = slices.DeleteFunc(jobs, func(j job) bool { return !slices.Contains(tiers, string(j.tier)) })
+	jobs = slices.DeleteFunc(s.narrow(jobs, pkgs), func(j job) bool { return !slices.Contains(tiers, string(j.tier)) })
 	if len(jobs) == 0 {
 		return nil, fmt.Errorf("these packages have no tests in -tier %s: leave out the flag", *tierList)
 	}

@@ -45,11 +45,7 @@ func listPackages(patterns []string) ([]pkg, error) {
 		}
 		p := pkg{concurrent: concurrency.Match(code), defers: helperImport.Match(tests)}
 		_, p.path, _ = strings.Cut(l.ImportPath, "/")
-		for _, m := range testFunc.FindAllSubmatch(tests, -1) {
-			if name := string(m[1]); name != "TestMain" {
-				p.tests = append(p.tests, name)
-			}
-		}
+		p.tests = declaredTests(tests)
 		pkgs = append(pkgs, p)
 	}
 	// A facade is concurrent if its parts are, and its tests are the ones that combine them.
@@ -59,6 +55,15 @@ func listPackages(patterns []string) ([]pkg, error) {
 		})
 	}
 	return slices.DeleteFunc(pkgs, func(p pkg) bool { return len(p.tests) == 0 }), nil
+}
+
+func declaredTests(source []byte) (names []string) {
+	for _, m := range testFunc.FindAllSubmatch(source, -1) {
+		if name := string(m[1]); name != "TestMain" {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func concat(dir string, names []string) (text []byte, err error) {

@@ -2,10 +2,8 @@ package main
 
 import (
 	"cmp"
-	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -88,7 +86,7 @@ var scripts = []job{
 }
 
 func script(tier testenv.Tier, command string) job {
-	return job{path: command, script: true, tier: tier, lane: background, budget: 10 * time.Minute}
+	return job{path: command, script: true, tier: tier, lane: background}
 }
 
 // A timedTest asserts a speed that the race detector or the load of other jobs makes impossible. It is left
@@ -121,9 +119,6 @@ var timedTests = []timedTest{
 	{"node/host/...", "TestNotifyAfterKill"},
 }
 
-// defaultBudget applies to packages that scripts/budget does not list.
-const defaultBudget = 20 * time.Second
-
 // A pkg is a package of the module.
 type pkg struct {
 	path       string   // relative to the module
@@ -139,15 +134,21 @@ type job struct {
 	tier      testenv.Tier
 	lane      lane
 	race      bool
+	timed     bool   // it runs the package's timedTests
 	run, skip string // patterns for go test
-	budget    time.Duration
+}
+
+// unitPath returns the job's name in the rotation: its package, or its script without arguments.
+func (j job) unitPath() string {
+	path, _, _ := strings.Cut(j.path, " ")
+	return path
 }
 
 func (j job) String() string {
 	switch {
 	case j.race:
 		return j.path + " (race)"
-	case j.run != "":
+	case j.timed:
 		return j.path + " (timed tests)"
 	}
 	return j.path
@@ -165,19 +166,18 @@ func matches(pattern, path string) bool {
 	return path == pattern
 }
 
-// plan returns the jobs of all tiers, with the largest budget first. Every package runs in the base tier.
+// plan returns the jobs of all tiers, the longest first. Every package runs in the base tier.
 // It runs again in one other tier if that adds tests or the race detector. plan also returns the timed tests
 // that no package has.
-func plan(pkgs []pkg, budgets map[string]time.Duration) (jobs []job, unused []timedTest) {
+func plan(pkgs []pkg, costs map[string]time.Duration) (jobs []job, unused []timedTest) {
 	unused = slices.Clone(timedTests)
 	for _, p := range pkgs {
 		r := rule{tier: testenv.Cluster}
 		if i := slices.IndexFunc(rules, func(r rule) bool { return matches(r.pattern, p.path) }); i >= 0 {
 			r = rules[i]
 		}
-		j := job{path: p.path, tier: r.tier, lane: r.lane, race: p.concurrent && !r.noRace,
-			budget: cmp.Or(budgets[p.path], defaultBudget)}
-		jobs = append(jobs, job{path: p.path, tier: testenv.Base, budget: j.budget})
+		j := job{path: p.path, tier: r.tier, lane: r.lane, race: p.concurrent && !r.noRace}
+		jobs = append(jobs, job{path: p.path, tier: testenv.Base})
 		var timed []string
 		for _, t := range timedTests {
 			top, _, _ := strings.Cut(t.name, "/")
@@ -188,29 +188,12 @@ func plan(pkgs []pkg, budgets map[string]time.Duration) (jobs []job, unused []ti
 		}
 		if len(timed) > 0 {
 			j.skip = strings.Join(timed, "|")
-			jobs = append(jobs, job{path: p.path, tier: r.tier, lane: exclusive, run: j.skip, budget: defaultBudget})
+			jobs = append(jobs, job{path: p.path, tier: r.tier, lane: exclusive, timed: true, run: j.skip})
 		}
 		if j.race || p.defers {
 			jobs = append(jobs, j)
 		}
 	}
-	slices.SortStableFunc(jobs, func(a, b job) int { return cmp.Compare(b.budget, a.budget) })
+	slices.SortStableFunc(jobs, func(a, b job) int { return cmp.Compare(costs[b.path], costs[a.path]) })
 	return jobs, unused
-}
-
-// parseBudgets reads lines of the form "PACKAGE SECONDS".
-func parseBudgets(text string) (map[string]time.Duration, error) {
-	budgets := map[string]time.Duration{}
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
-			continue
-		}
-		path, number, _ := strings.Cut(line, " ")
-		seconds, err := strconv.Atoi(number)
-		if err != nil {
-			return nil, fmt.Errorf("budget %q: want a package and seconds", line)
-		}
-		budgets[path] = time.Duration(seconds) * time.Second
-	}
-	return budgets, nil
 }

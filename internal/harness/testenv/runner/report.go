@@ -48,7 +48,7 @@ func report(w io.Writer, results []*result, phases []phase, strict bool) bool {
 		names = append(names, fmt.Sprintf("FAIL\t%v\t(%s)", r.job, testenv.Stalled(r.stall)))
 		details = append(details, r.explain()...)
 	}
-	section(w, "seconds     CPU  budget  package (scripts/budget)", packageTimes(results))
+	section(w, "seconds     CPU  package", packageTimes(results))
 	section(w, "seconds  slowest tests", slowestTests(results))
 	section(w, "notes from tests:", notes)
 	section(w, "skipped:", skipped)
@@ -125,11 +125,7 @@ func packageTimes(results []*result) (lines []string) {
 		if r.wall < 5*time.Second {
 			break
 		}
-		line := fmt.Sprintf("%7.0f %7.0f %7.0f  %v", r.wall.Seconds(), r.cpu.Seconds(), r.budget.Seconds(), r.job)
-		if r.wall > r.budget {
-			line += "  OVER"
-		}
-		lines = append(lines, line)
+		lines = append(lines, fmt.Sprintf("%7.0f %7.0f  %v", r.wall.Seconds(), r.cpu.Seconds(), r.job))
 	}
 	return lines
 }

@@ -95,6 +95,7 @@ type result struct {
 	notes   []string // lines that begin with testenv.NoteMark
 	raced   bool
 	elapsed map[string]time.Duration // by top-level test: its own time or that of its longest subtest
+	costs   map[string]time.Duration // by test or subtest; see testenv.CostAttr
 }
 
 type failure struct {
@@ -116,12 +117,12 @@ func execute(j job, cmd *exec.Cmd) *result {
 }
 
 func parse(out []byte) *result {
-	r := &result{ran: map[string]bool{}, elapsed: map[string]time.Duration{}}
+	r := &result{ran: map[string]bool{}, elapsed: map[string]time.Duration{}, costs: map[string]time.Duration{}}
 	lines, partial := map[string][]string{}, map[string]string{} // by test
 	for raw := range bytes.Lines(out) {
 		var e struct {
-			Action, Test, Output, Key string
-			Elapsed                   float64
+			Action, Test, Output, Key, Value string
+			Elapsed                          float64
 		}
 		if json.Unmarshal(raw, &e) != nil || e.Action == "" {
 			e.Output = strings.TrimSuffix(string(raw), "\n") + "\n"
@@ -142,6 +143,9 @@ func parse(out []byte) *result {
 		case "attr":
 			if e.Key == testenv.DeferredAttr {
 				r.ran[e.Test] = false
+			}
+			if cost, err := time.ParseDuration(e.Value); e.Key == testenv.CostAttr && err == nil {
+				r.costs[e.Test] += cost
 			}
 		case "pass":
 			r.passed++

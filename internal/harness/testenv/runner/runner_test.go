@@ -25,21 +25,21 @@ func TestPlan(t *testing.T) {
 	}, map[string]time.Duration{"netns-tests": time.Hour})
 	jobs = slices.DeleteFunc(jobs, func(j job) bool { return j.tier == testenv.Base })
 	want := []job{
-		{path: "netns-tests", tier: testenv.Kernel, lane: exclusive, budget: time.Hour},
-		{path: "vrrp", tier: testenv.Cluster, budget: defaultBudget},
-		{path: "agent/internal/peers", tier: testenv.Cluster, lane: exclusive, run: "^TestFlood$", budget: defaultBudget},
-		{path: "agent/internal/peers", tier: testenv.Cluster, race: true, skip: "^TestFlood$", budget: defaultBudget},
-		{path: "config/internal/syntax", tier: testenv.Cluster, budget: defaultBudget},
-		{path: "cluster/raftstore", tier: testenv.Cluster, lane: wide, race: true, budget: defaultBudget},
-		{path: "node/host", tier: testenv.Kernel, lane: exclusive, race: true, budget: defaultBudget},
-		{path: "node/host/internal/fence", tier: testenv.Kernel, race: true, budget: defaultBudget},
+		{path: "netns-tests", tier: testenv.Kernel, lane: exclusive},
+		{path: "vrrp", tier: testenv.Cluster},
+		{path: "agent/internal/peers", tier: testenv.Cluster, lane: exclusive, timed: true, run: "^TestFlood$"},
+		{path: "agent/internal/peers", tier: testenv.Cluster, race: true, skip: "^TestFlood$"},
+		{path: "config/internal/syntax", tier: testenv.Cluster},
+		{path: "cluster/raftstore", tier: testenv.Cluster, lane: wide, race: true},
+		{path: "node/host", tier: testenv.Kernel, lane: exclusive, race: true},
+		{path: "node/host/internal/fence", tier: testenv.Kernel, race: true},
 	}
 	if !slices.Equal(jobs, want) {
 		t.Errorf("got  %#v\nwant %#v", jobs, want)
 	}
 }
 
-// The plan and the budgets name only tests and packages that exist.
+// The plan and the rotation name only tests and packages that exist.
 func TestPlanIsCurrent(t *testing.T) {
 	t.Chdir("../../../..")
 	pkgs, err := listPackages([]string{"./..."})
@@ -49,27 +49,16 @@ func TestPlanIsCurrent(t *testing.T) {
 	if _, unused := plan(pkgs, nil); len(unused) > 0 {
 		t.Errorf("timedTests lists tests that do not exist: %v", unused)
 	}
-	long, err := readLongTests()
+	r, err := readRotation()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, l := range long {
-		top, _, _ := strings.Cut(l.name, "/")
-		if !slices.ContainsFunc(pkgs, func(p pkg) bool { return p.path == l.path && slices.Contains(p.tests, top) }) {
-			t.Errorf("%s lists %v, which does not exist", longPath, l)
-		}
-	}
-	text, err := os.ReadFile(budgetPath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	budgets, err := parseBudgets(string(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for path := range budgets {
-		if !slices.ContainsFunc(pkgs, func(p pkg) bool { return p.path == path }) {
-			t.Errorf("%s lists %s, which has no tests", budgetPath, path)
+	for u := range r.rows {
+		top, _, _ := strings.Cut(u.test, "/")
+		declares := func(p pkg) bool { return p.path == u.path && (top == "" || slices.Contains(p.tests, top)) }
+		isScript := func(j job) bool { return j.unitPath() == u.path }
+		if !slices.ContainsFunc(pkgs, declares) && !slices.ContainsFunc(scripts, isScript) {
+			t.Errorf("%s lists %v, which does not exist", rotationPath, u)
 		}
 	}
 }
