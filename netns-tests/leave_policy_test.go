@@ -38,12 +38,12 @@ func TestLeaveObeysScriptPolicy(t *testing.T) {
 	// The policy allows these lines as quorate reads them, but keepalived would run a program of the operator's choice.
 	for hidden, finding := range map[string]string{
 		`dbus_service_name "` + strings.Repeat("x", 1001) + ` startup_script /bin/evil #"`: "as two lines",
-		"}\nvrrp_script hidden {\nscript \"</dev/null;/bin/evil\"":                         "to a shell",
+		"}\nvrrp_script hidden {\nscript \"</dev/tcp/127.0.0.1/1 ;/bin/evil\"":             "to a shell",
 	} {
 		tricky := strings.Replace(pushed, "reload_file "+victim, hidden, 1)
 		r.ctl("d1", "push", "--watch", "0", r.write("pushed.conf", tricky))
 		r.expect(r.tryCtl("d1", "leave", "--force", r.file("d1")), 4, "pushed.conf:", finding)
-		r.expect(r.tryCtl("d1", "reload", "--from-cluster"), 4, finding)
+		r.expect(r.tryCtl("d1", "reload", "--from-cluster", r.file("d1")), 4, finding)
 		if now := string(readFile(r, r.file("d1"))); now != own {
 			t.Fatalf("the refused command has written\n%s", now)
 		}
@@ -68,11 +68,19 @@ func TestLeaveWithRefusedFileAndNoDaemon(t *testing.T) {
 		"script_user root\nrouter_id "+strings.Repeat("x", 1100), 1)
 	r.ctl("d1", "push", "--watch", "0", r.write("pushed.conf", pushed))
 	r.end("d1", "clusterd", termSignal)
-	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 4, "as two lines", "clusterd, which is down", "--force")
-	r.expect(r.tryCtl("d1", "leave", "--force", r.file("d1")), 7, "as it is", "no systemd: start keepalived")
+	// Without clusterd, leave knows only the default state directory.
+	clusterctl := r.write("clusterctl", `#!/bin/sh
+exec unshare -m sh -ec 'mount -t tmpfs none /var/lib; mkdir /var/lib/quorate; mount --bind "$0" /var/lib/quorate
+exec "$@"' `+r.stateDir("d1")+" "+r.director("d1").Clusterctl+` "$@"`)
+	r.check(os.Chmod(clusterctl, 0o755))
+	leave := func(flags ...string) result {
+		return r.tryCtlOf(clusterctl, "d1", append([]string{"leave", r.file("d1")}, flags...)...)
+	}
+	r.expect(leave(), 4, "as two lines", "clusterd, which is down", "--force")
+	r.expect(leave("--force"), 7, "as it is", "no systemd: start keepalived")
 	r.startKeepalived("d1")
 	r.owned(20*time.Second, "d1", vip, "d1")
-	r.expect(r.tryCtl("d1", "leave", "--force", r.file("d1")), 0)
+	r.expect(leave("--force"), 0)
 	if now := string(readFile(r, r.file("d1"))); now != own {
 		t.Errorf("keepalived runs\n%s", now)
 	}

@@ -128,6 +128,9 @@ func (d *departure) leaveStandalone(ctx context.Context, pid int, file string) e
 	if file == "" || takeovercmd.PackageInstalled() {
 		return d.c.Print(map[string]any{"result": "unchanged"}, func(w io.Writer) {
 			console.Say(w, "unchanged  this host is no cluster member\n")
+			if pid == 0 {
+				console.Say(w, "if clusterd has another state directory than %s, start it and repeat the command\n", d.stateDir)
+			}
 			if takeovercmd.PackageInstalled() {
 				console.Say(w, "to return to keepalived, install its package, and remove quorate-keepalived\n")
 			}

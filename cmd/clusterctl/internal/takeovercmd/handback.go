@@ -229,8 +229,7 @@ func (b *HandBack) startKeepalived(ctx context.Context) (err error) {
 	}
 	if !hasSystemd() {
 		b.written = false // the user needs the file
-		return fmt.Errorf("this host has no systemd: start keepalived with %s, which is up to date now, then "+
-			"repeat the command", b.Path)
+		return fmt.Errorf("this host has no systemd: start keepalived with %s, then repeat the command", b.Path)
 	}
 	if b.clusterd == 0 {
 		deleteFence()
