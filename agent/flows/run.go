@@ -83,6 +83,8 @@ func (s *Sharing) Hear(f supervisor.Flows) {
 		s.events = append(s.events, *f.Host)
 	case f.Programmed != nil:
 		s.events = append(s.events, *f.Programmed)
+	case f.Expired != nil:
+		s.events = append(s.events, *f.Expired)
 	case f.Heard != nil:
 		s.events, s.heard = append(s.events, *f.Heard), f.Seq
 	case f.Injected != nil:

@@ -27,7 +27,7 @@
 //	for _, a := range r.Ready()  Propose, Inject, Scan, Count, Probe, Flushed, Behind, Caught, Complete, Settled
 //	r.Deadline()
 //
-// Six parts of it keep the copies true to the owner's kernel. None changes the format of the log.
+// Seven parts of it keep the copies true to the owner's kernel. None changes the format of the log.
 //
 //   - lifetime.go adds a margin to each timeout, and skips a refresh only while the margin covers it.
 //   - scan.go has the kernel's table read after reports were lost.
@@ -35,6 +35,7 @@
 //   - flush.go follows a marker from the kernel into the log, so that a move can wait for it.
 //   - audit.go compares the kernel's counters with the table, and has any difference repaired, also on the owner
 //     (restore.go).
+//   - expired.go closes the rows of the connections that the owner's kernel has dropped with their real server.
 //   - handover.go reports the connections that only a former owner knows.
 //
 // # Active-active VIPs

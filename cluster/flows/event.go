@@ -42,9 +42,12 @@ type Host struct {
 // those of some addresses; none: of all.
 type Programmed struct {
 	VIPs []netip.Addr
-	// Servers are the real servers that were added. The kernel has dropped their earlier connections.
+	// Servers are the real servers that were added. The kernel may lack their earlier connections.
 	Servers []netip.Addr `json:",omitempty"`
 }
+
+// Expired says that the kernel drops the connections of real servers that have left its table.
+type Expired struct{ Destinations []connsync.Destination }
 
 // Heard is what the kernel says of connections that go through this host, as in a message. A new
 // Relay is told again what the one before may not have passed on, but nothing from before an
@@ -100,6 +103,7 @@ func (Joined) event()     {}
 func (Parted) event()     {}
 func (Host) event()       {}
 func (Programmed) event() {}
+func (Expired) event()    {}
 func (Heard) event()      {}
 func (Injected) event()   {}
 func (Answered) event()   {}

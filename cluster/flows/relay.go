@@ -64,6 +64,7 @@ type Relay struct {
 	scan       scan
 	flush      flush
 	audit      audit
+	expiry     expiry
 	settling   settling
 	overloaded bool // reports were lost since the last complete scan
 
@@ -253,7 +254,10 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		}
 		r.adoptEarly()
 	case Programmed:
+		r.spare(ev.Servers)
 		r.program(ev)
+	case Expired:
+		r.expire(ev)
 	case Heard:
 		r.heard(ev)
 	case Gap:

@@ -10,7 +10,7 @@ import (
 )
 
 // The kernel of a VIP's owner normally knows better than the table, and gets no rows from it. But it can lack some: it
-// drops the connections of a real server that leaves its table, and it has not seen those of a second owner. They are
+// may have dropped those of a real server while it was a backup, and it has not seen those of a second owner. They are
 // restored when the server returns, and when the audit finds them missing.
 //
 // The audit must not mistake an ended connection for a lost one, because the repair would reopen it:

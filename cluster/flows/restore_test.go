@@ -68,3 +68,60 @@ func TestAuditLeavesEndedConnections(t *testing.T) {
 		}
 	}
 }
+
+// The connections that an owner has dropped with their server do not come back with it, on any director.
+func TestExpiredConnectionsStayClosed(t *testing.T) {
+	w, d1, d2 := auditedPair(t)
+	server, dropped := d1.dropConnections()
+	var ev Expired
+	for _, c := range dropped {
+		ev.Destinations = append(ev.Destinations, connsync.Destination{Protocol: c.Protocol, Virtual: c.Virtual, Server: c.Server})
+	}
+	open := func(d *director) (n int) {
+		for _, c := range dropped {
+			if has, ok := d.has(string(appendKey(nil, entry(t, c)))); ok && !entry(t, has).Closes() {
+				n++
+			}
+		}
+		return n
+	}
+	d2.step(ev) // a backup's verdict concerns only its own kernel
+	if w.run(time.Minute); open(d2) != len(dropped) {
+		t.Fatalf("the backup has %d of %d connections", open(d2), len(dropped))
+	}
+	d1.dropConnections()
+	d1.step(ev)
+	w.run(time.Second)
+	d1.step(Programmed{VIPs: []netip.Addr{vip}, Servers: []netip.Addr{server}})
+	if w.run(time.Minute); open(d1)+open(d2) > 0 {
+		t.Errorf("of %d connections, the owner has %d and the backup %d", len(dropped), open(d1), open(d2))
+	}
+}
+
+// The kernel keeps an idle connection whose server returns before its next packet. The backups need it again.
+func TestIdleConnectionsOutlastTheirExpiry(t *testing.T) {
+	w, d1, d2 := auditedPair(t)
+	kept := maps.Clone(d1.kernel)
+	server, idle := d1.dropConnections()
+	d1.kernel, w.counts = kept, false // the counters leave out a removed server
+	var ev Expired
+	for _, c := range idle {
+		ev.Destinations = append(ev.Destinations, connsync.Destination{Protocol: c.Protocol, Virtual: c.Virtual, Server: c.Server})
+	}
+	open := func() (n int) {
+		for _, c := range idle {
+			if has, ok := d2.has(string(appendKey(nil, entry(t, c)))); ok && !entry(t, has).Closes() {
+				n++
+			}
+		}
+		return n
+	}
+	d1.step(ev)
+	if w.run(time.Second); open() > 0 {
+		t.Fatalf("the backup still has %d connections", open())
+	}
+	d1.step(Programmed{VIPs: []netip.Addr{vip}, Servers: []netip.Addr{server}})
+	if w.run(time.Second); open() != len(idle) {
+		t.Errorf("the backup has %d of %d connections", open(), len(idle))
+	}
+}

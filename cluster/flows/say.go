@@ -30,6 +30,7 @@ func (r *Relay) Ready() []Action {
 	more := r.inject()
 	r.answerQuestion()
 	more = r.advanceAudit() || more
+	more = r.advanceExpiry() || more
 	r.answerQuestion() // a round may have ended
 	r.startScan()
 	r.advanceFlush()

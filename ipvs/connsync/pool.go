@@ -26,6 +26,14 @@ func (p Pool) String() string {
 	return fmt.Sprintf("%v -> %v", p.VIP, p.Server)
 }
 
+// Destination is a real server of one service, which has either a Mark or a Protocol and a Virtual address.
+type Destination struct {
+	Protocol byte           `json:",omitempty"`
+	Virtual  netip.AddrPort `json:",omitzero"`
+	Mark     uint32         `json:",omitempty"`
+	Server   netip.AddrPort
+}
+
 // PoolCount has the kernel's counters for a Pool. The names are short because a page must fit into a message.
 type PoolCount struct {
 	Pool
