@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"quorate/config"
-	"quorate/internal/harness/lab"
 	"quorate/internal/harness/testenv"
 )
 
@@ -77,7 +75,7 @@ func (s *twoArmed) openPatient(ctx context.Context) {
 	}
 }
 
-// playCut holds a cut until the owner's checks have failed, and for longer than an inquiry takes.
+// playCut holds a cut until the owner's checks have failed, and for two more intervals.
 func (s *twoArmed) playCut(c realCut, clustered bool) {
 	ctx, stop := context.WithCancel(s.ctx)
 	defer stop()
@@ -150,71 +148,6 @@ func TestOtherCutsOnIPVS(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-// A dead server leaves the table with its connections, whether it refuses or is silent. An unreachable pool stays,
-// unless the file says otherwise.
-func TestDeadServersAreReleased(t *testing.T) {
-	if !inGuest(t) {
-		return
-	}
-	s := newCutSite(t)
-	s.startCluster()
-	listed := func(server string, want int) {
-		s.eventually(20*time.Second, fmt.Sprintf("d1 lists %s %d times", server, want), func() string {
-			out, err := s.lab.Host("d1").Command(s.ctx, "ipvsadm", "-Sn").Output()
-			if s.check(err); strings.Count(string(out), server) == want {
-				return ""
-			}
-			time.Sleep(200 * time.Millisecond)
-			return string(out)
-		})
-	}
-	released := func(want int) {
-		began := time.Now()
-		if lost := s.lost(); lost != want || time.Since(began) > 3*time.Second {
-			s.Errorf("%d connections ended within %v, want %d at once", lost, time.Since(began), want)
-		}
-	}
-	s.open()
-	// The directors' own probes take turns in the scheduler too, so this is not always half.
-	onRS1 := len(slices.DeleteFunc(slices.Clone(s.held), func(c *lab.Conn) bool { return c.Last().Server != "rs1" }))
-	if onRS1 == 0 || onRS1 == len(s.held) {
-		t.Fatalf("rs1 serves %d of %d connections", onRS1, len(s.held))
-	}
-	s.inSwitch("ip link set in-rs1 down")
-	s.awaitServers("d1", 2)
-	silent := time.Now()
-	listed("10.0.0.221", 0)
-	t.Logf("the silent server left the table %v after its checks had failed", time.Since(silent).Round(time.Millisecond))
-	released(onRS1)
-	s.inSwitch("ip link set in-rs1 up")
-	s.awaitServers("d1", 4)
-
-	for _, setting := range []string{"on", "off"} {
-		kept := map[string]int{"on": 0, "off": 40}[setting]
-		s.ctl("d1", "push", s.write("keepalived.conf", "global_defs {\n lvs_expire_nodest_conn "+setting+"\n}\n"+s.conf),
-			"--watch", "0")
-		s.open()
-		s.shared(len(s.held), pair...)
-		s.inSwitch(realCuts()[0].make)
-		listed("10.0.0.22", 0)
-		time.Sleep(time.Second)
-		out, err := s.lab.Host("d1").Command(s.ctx, "ipvsadm", "-Lnc").Output()
-		s.check(err)
-		present := slices.DeleteFunc(slices.Clone(s.held), func(c *lab.Conn) bool {
-			return !strings.Contains(string(out), "ESTABLISHED "+c.LocalAddr().String()+" ")
-		})
-		if len(present) != kept {
-			t.Errorf("with %s, the kernel has %d connections, want %d", setting, len(present), kept)
-		}
-		s.inSwitch(realCuts()[0].heal)
-		s.awaitServers("d1", 4)
-		time.Sleep(time.Second)
-		s.survive("lvs_expire_nodest_conn " + setting) // with on, the owner restores them from the shared table
-		s.held.Close()
-		s.held = nil
 	}
 }
 

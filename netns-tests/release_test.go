@@ -66,6 +66,9 @@ func buildReleases(dir string) {
 	if selected("TestUpgradeFromRelease") {
 		commits = append(commits, rollingFrom()...)
 	}
+	if selected("TestConnectionsOfRemovedServers") {
+		commits = append(commits, heldRelease)
+	}
 	if selected("TestSyncInMixedPair") {
 		commits = append(commits, lastRelease)
 	}

@@ -30,7 +30,6 @@ import (
 //	run FILE                          starts the directors
 //	mark PORT N                       packets to that port of the VIP get a firewall mark
 //	table [stays=4s]                  what the table becomes, and is for some time longer
-//	table held=(IP,…)                 the same; these servers may remain with weight 0 until their last entry expires
 //	ask KIND PORT                     who answers clients of the VIP
 //	edit                              input: OLD => NEW, in the file, which is read again
 //	told                              what notify scripts have been called with
@@ -137,10 +136,7 @@ func (s *site) run(t *testing.T, td *datadriven.TestData) string {
 	case "table":
 		var stays time.Duration
 		td.MaybeScanArgs(t, "stays", &stays)
-		held, _ := td.Arg("held")
-		return s.settled(td.Expected, stays, s.both(func(director string) string {
-			return withoutHeld(s.listing(director), held.Vals)
-		}))
+		return s.settled(td.Expected, stays, s.both(s.listing))
 	case "ask":
 		return s.settled(td.Expected, 0, func() string { return s.served(word(0), word(1)) })
 	case "told":
@@ -157,14 +153,6 @@ func (s *site) run(t *testing.T, td *datadriven.TestData) string {
 		td.Fatalf(t, "unknown verb")
 	}
 	return ""
-}
-
-// withoutHeld removes the lines in which some real servers have weight 0.
-func withoutHeld(table string, servers []string) string {
-	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(table)), func(line string) bool {
-		return strings.HasSuffix(line, " -w 0\n") &&
-			slices.ContainsFunc(servers, func(ip string) bool { return strings.Contains(line, " -r "+ip+":") })
-	}), "")
 }
 
 // settleLimit is long for a machine that does many other things. A golden file with another answer

@@ -246,6 +246,7 @@ type (
 	Publish           = event.Publish
 	ShareFlows        = event.ShareFlows
 	Programmed        = event.Programmed
+	Expired           = event.Expired
 	ServerOrder       = event.ServerOrder
 	ServerOrders      = event.ServerOrders
 	OrderDestinations = event.OrderDestinations

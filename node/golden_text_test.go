@@ -266,6 +266,12 @@ func (d *director) text(a Action) []string {
 			return nil
 		}
 		return []string{strings.TrimSpace("programmed " + strings.Trim(fmt.Sprint(a.VIPs), "[]"))}
+	case Expired:
+		var lines []string
+		for _, x := range a.Destinations {
+			lines = append(lines, fmt.Sprintf("expired %v > %v", x.Virtual, x.Server))
+		}
+		return lines
 	case TuneIPVS:
 		if !d.tuned {
 			return nil

@@ -155,6 +155,10 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 		if d.sharing != nil {
 			d.sharing.feed(flows.Programmed{VIPs: a.VIPs, Servers: a.Servers})
 		}
+	case node.Expired:
+		if d.sharing != nil && d.k.ExpiresRemoved() {
+			d.sharing.feed(flows.Expired{Destinations: a.Destinations})
+		}
 	case node.Fitness:
 		if d.ours {
 			d.proc.surveyed = a.Report

@@ -12,14 +12,13 @@ import (
 
 // A habit is how a client uses an established connection.
 type habit struct {
-	name     string
-	asks     time.Duration // the pause after an answer; 0: it asks again only when the test is over
-	givesUp  time.Duration // without an answer; 0: never
-	survives bool          // it sends nothing during a cut
+	name    string
+	asks    time.Duration // the pause after an answer; 0: it asks again only when the test is over
+	givesUp time.Duration // without an answer; 0: never
 }
 
 var habits = []habit{
-	{name: "idle", survives: true},
+	{name: "idle"},
 	{name: "patient", asks: 2 * time.Second},
 	{name: "busy", asks: 200 * time.Millisecond, givesUp: neverworse.ConnTimeout},
 }

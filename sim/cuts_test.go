@@ -111,16 +111,6 @@ func (s cutSite) cuts() (list []cut) {
 	return list
 }
 
-// looksDead returns the real server that a cut takes away from all directors while the other one answers. In a cluster,
-// no design can tell that from the server's death, whose clients must be released.
-func (c cut) looksDead(s cutSite) string {
-	servers := slices.DeleteFunc(slices.Clone(c.side), func(h string) bool { return !slices.Contains(cutServers, h) })
-	if !s.cluster || len(servers) != 1 || slices.ContainsFunc(c.side, func(h string) bool { return slices.Contains(s.directors, h) }) {
-		return ""
-	}
-	return servers[0]
-}
-
 // A cutRun is one row of the table, played with one program.
 type cutRun struct {
 	*testing.T
@@ -225,7 +215,7 @@ func TestCuts(t *testing.T) {
 }
 
 // cutLosses counts the connections that were established under both programs, and those of them that were lost.
-type cutLosses struct{ rows, connections, byQuorate, byKeepalived, excused int }
+type cutLosses struct{ rows, connections, byQuorate, byKeepalived int }
 
 func (n *cutLosses) compare(t *testing.T, s cutSite, c cut, lasts time.Duration) {
 	ours, theirs := playCut(t, s, c, lasts, false), playCut(t, s, c, lasts, true)
@@ -245,11 +235,7 @@ func (n *cutLosses) compare(t *testing.T, s cutSite, c cut, lasts time.Duration)
 		if conn.kept() {
 			continue
 		}
-		switch n.byQuorate++; {
-		case !peer.kept():
-		case conn.server == c.looksDead(s) && !conn.survives:
-			n.excused++
-		default:
+		if n.byQuorate++; peer.kept() {
 			worse = append(worse, fmt.Sprintf("%s to %s (%s)", conn.id, conn.server, conn.lost))
 		}
 	}

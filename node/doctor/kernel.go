@@ -126,21 +126,14 @@ func (p *patient) checkIPVS() {
 	}
 	for _, s := range wanted {
 		have, is := p.Sysctls[strings.ReplaceAll(s.Name, ".", "/")]
-		if chosen := strings.HasSuffix(s.Name, ".expire_nodest_conn") && p.keepsConnections(); chosen {
-			continue
+		if strings.HasSuffix(s.Name, ".expire_nodest_conn") && p.Config.Global.LVSExpireNoDest.V != "on" {
+			continue // clusterd turns it off while a removed real server may be fine
 		}
 		if is && have != s.Want && (have != s.Default || p.Running != nil) {
 			p.add(Warning, setSysctl(s.Name+"="+s.Want), "%s is %s, not %s", s.Name, have,
 				s.Want).Why = s.Otherwise
 		}
 	}
-}
-
-// keepsConnections reports whether clusterd leaves net.ipv4.vs.expire_nodest_conn off on purpose.
-func (p *patient) keepsConnections() bool {
-	usesDH := slices.ContainsFunc(p.Config.VirtualServers, func(v *config.VirtualServer) bool { return v.LBAlgo.V == "dh" })
-	setting := p.Config.Global.LVSExpireNoDest.V
-	return setting == "off" || setting != "on" && usesDH
 }
 
 func (p *patient) checkLRO() {

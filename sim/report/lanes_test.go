@@ -58,14 +58,10 @@ func TestServerLanes(t *testing.T) {
 	if len(rs1.Tables) != 2 || rs1.Tables[0].Name != "d1" || rs1.Tables[1].Name != "d2" {
 		t.Fatalf("tables %+v", rs1.Tables)
 	}
-	// d1 and rs1 boot at the same instant in the end, so that the first check finds nobody.
-	if got := words(rs1.Tables[0].Spans); !slices.Equal(got, []string{"weight 3", sim.Out, "weight 3", "weight 0",
-		sim.Out, "weight 3"}) {
-		t.Errorf("d1's table said %q", got)
-	}
-	if got := words(rs1.Tables[1].Spans); !slices.Equal(got, []string{"weight 3", sim.Out, "weight 3", "weight 0",
-		"weight 3"}) {
-		t.Errorf("d2's table said %q", got)
+	for _, table := range rs1.Tables {
+		if got := words(table.Spans); !slices.Equal(got, []string{"weight 3", sim.Out, "weight 3", sim.Out, "weight 3"}) {
+			t.Errorf("%s's table said %q", table.Name, got)
+		}
 	}
 	d1 := rs1.Tables[0].Spans
 	if late := d1[1].From - rs1.Condition[0].From; late < time.Second || late > 3*time.Second {

@@ -13,6 +13,7 @@ type Flows struct {
 	Off        string            `json:"off,omitempty"`
 	Host       *flows.Host       `json:"host,omitempty"`
 	Programmed *flows.Programmed `json:"programmed,omitempty"`
+	Expired    *flows.Expired    `json:"expired,omitempty"`
 	Heard      *flows.Heard      `json:"heard,omitempty"`
 	Seq        uint64            `json:"seq,omitempty"` // of Heard
 	Counted    *flows.Counted    `json:"counted,omitempty"`

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"quorate/checker"
 	"quorate/config"
 	"quorate/ipvs"
+	"quorate/ipvs/connsync"
 	"quorate/node/announce"
 	"quorate/node/internal/balancer/reconcile"
 	"quorate/node/internal/event"
@@ -26,13 +26,13 @@ type Services struct {
 	byName   map[string]*service
 
 	checks    checks
-	inquiries inquiries
 	overrides overrides
 	pools     pools
 	table     *reconcile.Reconciler
 	vips      localVIPs
 	hashOrder hashOrder
 	tuning    tuning
+	expiry    expiry
 	connSync  connSync
 	tracking  tracking
 	routing   routing
@@ -62,10 +62,9 @@ func NewServices() *Services {
 	out := &s.out
 	s.table = reconcile.New(out, &s.checks.down)
 	s.routing.out = out
-	s.pools = pools{out: out, notifier: notifier{out: out}, holds: holds{out: out, readTableBy: s.table.ReadBy}}
+	s.pools = pools{out: out, notifier: notifier{out: out}, doubts: doubts{out: out, readTableBy: s.table.ReadBy}}
 	s.checks = checks{out: out, pools: &s.pools, peers: peers{unreadable: map[string]bool{}}}
-	s.inquiries = inquiries{out: out, checks: &s.checks, asides: map[event.ProbeID]func(checker.Result){},
-		peers: inquiryPeers{asked: map[string]map[uint64]bool{}}}
+	s.expiry.removed = map[connsync.Destination]bool{}
 	s.overrides = overrides{out: out, pools: &s.pools, readTableBy: s.table.ReadBy}
 	return s
 }
@@ -86,11 +85,6 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 	case event.ProbeResult:
 		if c := findCheck(s.byName, ev.ID); c != nil {
 			s.checks.probeResult(c, ev)
-			if misses(ev.Result) {
-				s.inquiries.suspect(c)
-			}
-		} else {
-			s.inquiries.probeResult(ev)
 		}
 	case event.FileNumber:
 		s.checks.fileChanged(s.services, ev)
@@ -101,12 +95,9 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.routing.step(announce.Directors{
 			Others: slices.DeleteFunc(slices.Clone(ev.Names), func(name string) bool { return name == ev.Self })})
 	case event.Published:
-		switch ev.Topic {
-		case announce.Topic:
+		if ev.Topic == announce.Topic {
 			s.routing.step(announce.Heard{Director: ev.Member, Data: ev.Data})
-		case inquiryTopic:
-			s.inquiries.receive(ev, s.byName)
-		default:
+		} else {
 			s.checks.receive(ev)
 		}
 	case event.RoutingEvent:
@@ -122,8 +113,8 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.claimMissing(ev.Table)
 		s.table.Read(now, ev.Table)
 		s.hashOrder.mark(s.services) // the model does not record the order of destinations
+		s.readDoubts(ev)
 		s.overrides.finishDrains(ev.Table, &s.connSync)
-		s.reviewHolds(ev)
 	case event.TableCounted:
 		s.table.Counted(now, ev)
 	case event.TableFailed:
@@ -156,39 +147,60 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 func (s *Services) settle(now time.Duration) {
 	s.checks.tick()
 	s.pools.tick()
-	for _, v := range slices.Compact(s.pools.holds.begun) { // with shared_checks, this director may have sent no probe
-		s.inquiries.suspectHeld(v)
-	}
-	s.pools.holds.begun = nil
+	s.refreshDoubted()
 	s.table.Tick(now, len(s.pools.changed) > 0)
 	s.checks.publish()
-	s.inquiries.publish()
 	s.routing.update(s.table, &s.checks.peers)
 	s.tracking.update(&s.out, &s.checks.peers, &s.routing.machine)
 	if s.configured {
 		s.connSync.update(&s.out, s.table, s.checks.peers.members.Names, s.services)
 	}
 	s.plan()
+	s.endStall()
 	s.updateFitness()
 	if s.table.Known() {
 		s.hashOrder.reorder(&s.out, s.services, &s.vips)
 	}
 }
 
-// reviewHolds applies a reading of the table to the held servers, and looks for evidence about those that remain.
-func (s *Services) reviewHolds(ev event.TableRead) {
-	h := &s.pools.holds
-	changed := h.dropIdle(ev.Table)
-	if !h.adopted {
-		h.hostFixed, changed = ev.ExpiryFixed, s.services
-		h.adopt(s.services, ev.Table, ev.HasConnections)
+// readDoubts applies a reading of the table to the doubts.
+func (s *Services) readDoubts(ev event.TableRead) {
+	d := &s.pools.doubts
+	first := !d.adopted
+	if d.read(s.services, ev.Table, ev.HasConnections); first {
+		s.expiry.hostFixed = ev.ExpiryFixed
+		s.expiry.stalls = ev.HasConnections // until their servers are back in the table
+		s.expiry.adopt(d.services)
 	}
-	for _, v := range changed {
-		s.pools.updateHolds(v)
+}
+
+// refreshDoubted pauses or resumes the checks whose server's doubt has begun or ended; see leftToPeers.
+func (s *Services) refreshDoubted() {
+	changed := slices.Compact(s.pools.doubts.changed)
+	s.pools.doubts.changed = nil
+	s.checks.refresh(changed...)
+}
+
+// endStall lets the kernel reset the connections of removed servers if none is in doubt. It waits until the table has
+// all changes, because a server that returns must be in it first.
+func (s *Services) endStall() {
+	if !s.isPlanned() {
+		return
 	}
-	for _, v := range h.services {
-		s.inquiries.suspectHeld(v)
+	s.pools.doubts.expire()
+	stalled := s.expiry.stalls
+	if s.expiry.decide(len(s.pools.doubts.services) > 0); s.expiry.stalls != stalled {
+		s.tune()
 	}
+	s.expiry.flush(&s.out, s.connSync.enabled())
+}
+
+func (s *Services) isPlanned() bool {
+	return s.tuning.applied && s.table.Known() && len(s.pools.changed) == 0
+}
+
+func (s *Services) tune() {
+	s.tuning.apply(&s.out, s.global, s.expiry.stalls, s.connSync.enabled(), s.routing.balances())
 }
 
 // Ready returns what to do now, in order, and forgets it.
@@ -214,6 +226,7 @@ func (s *Services) Deadline() (next time.Duration, found bool) {
 		consider(v.pool.Deadline(s.out.now))
 	}
 	consider(s.table.Deadline())
+	consider(s.pools.doubts.next, len(s.pools.doubts.services) > 0 && s.isPlanned())
 	consider(s.nextSurvey())
 	consider(s.routing.machine.Deadline())
 	consider(s.routing.surveyAt, s.routing.stale)
@@ -237,11 +250,14 @@ func (s *Services) plan() {
 	want = slices.DeleteFunc(want, func(e ipvs.Entry) bool { return s.joined.left[e.Service.Key] })
 	s.hashOrder.mark(list)
 	if len(s.services) > 0 {
-		s.tuning.apply(&s.out, s.global, s.pools.holds.expiry(), s.connSync.enabled(), s.routing.balances())
+		s.expiry.decide(s.expiry.stalls || len(s.pools.doubts.services) > 0)
+		s.tune()
 	} else {
 		s.tuning.restore(&s.out)
 	}
-	s.connSync.programmed(&s.out, s.table.Plan(s.out.now, want))
+	ops := s.table.Plan(s.out.now, want)
+	s.expiry.note(ops)
+	s.connSync.programmed(&s.out, ops)
 	s.routing.planDone()
 }
 

@@ -6,7 +6,7 @@
 //	checks (checks.go)        schedules probes and reaches verdicts, alone or with peers (shared.go, peers.go)
 //	overrides (overrides.go)  applies an operator's drain, maint and weight; drain.go ends drains
 //	  -> pools (pools.go)     decides which real servers get clients, and reports that (notify.go)
-//	  -> holds (hold.go)      keeps the others in the table for their connections, unless they are dead (inquiry.go)
+//	  -> doubts (doubt.go)    decides whether the connections of the others stall, or are reset (expiry.go)
 //	  -> Services.plan        builds the desired entries of the services that changed
 //	  -> package reconcile    brings the kernel's table in line
 //	  -> routing (routing.go) tells package announce which VIPs this director can serve

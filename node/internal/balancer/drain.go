@@ -41,7 +41,7 @@ func (o *overrides) finishDrains(t ipvs.Table, sync *connSync) {
 	o.awaitSync(t, sync)
 	o.drains = slices.DeleteFunc(o.drains, func(d drain) bool {
 		v, r, conns := d.service, &d.service.servers[d.server], d.count(t).open
-		if (conns > 0 || o.out.now < d.recountAt) && o.out.now-d.since < drainTimeout {
+		if (conns > 0 || r.inDoubt || o.out.now < d.recountAt) && o.out.now-d.since < drainTimeout {
 			return false
 		}
 		detail := r.name() + " has no connections left"

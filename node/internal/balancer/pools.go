@@ -19,7 +19,7 @@ type pools struct {
 	notifier notifier
 	flaps    serverFlaps
 	uplinks  uplinks
-	holds    holds
+	doubts   doubts
 
 	unsurveyed bool // a pool or a check has changed since the survey last looked
 }
@@ -27,6 +27,8 @@ type pools struct {
 func (p *pools) remove(d *diff) {
 	p.changed = slices.DeleteFunc(p.changed, d.removes)
 	p.timed = slices.DeleteFunc(p.timed, d.removes)
+	p.doubts.services = slices.DeleteFunc(p.doubts.services, d.removes)
+	p.doubts.changed = slices.DeleteFunc(p.doubts.changed, d.removes)
 }
 
 // configurePool passes the servers and their checks' verdicts to the pool. oldIndex is as in addition,
@@ -118,12 +120,7 @@ func (p *pools) settle(v *service, why string) {
 		}
 	}
 	v.recount()
-	p.updateHolds(v)
-}
-
-// updateHolds decides again which of a service's servers are held, and has its entries planned again.
-func (p *pools) updateHolds(v *service) {
-	p.holds.update(v)
+	p.doubts.update(v)
 	p.markChanged(v)
 }
 

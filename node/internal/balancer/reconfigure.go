@@ -27,7 +27,6 @@ func (s *Services) configure(ev event.Configure) {
 	}
 
 	d := s.replaceServices(cfg)
-	s.inquiries.abandon()
 	s.checks.remove(d)
 	s.pools.remove(d)
 	s.assignFrontends(cfg.ServerGroups, d)
@@ -52,7 +51,7 @@ func (s *Services) configure(ev event.Configure) {
 		s.routing.configure(cfg, s.services)
 		s.checks.watchReach(&s.tracking, &s.routing)
 	}
-	expiryChanged := s.pools.holds.configure(cfg, d)
+	s.expiry.setting = cfg.Global.LVSExpireNoDest
 	s.connSync.configure(cfg)
 	s.survey.configure(cfg)
 	s.checks.watchTrackers(cfg, s.services)
@@ -78,13 +77,8 @@ func (s *Services) configure(ev event.Configure) {
 	for _, a := range d.added {
 		s.pools.settle(a.service, "")
 	}
-	if expiryChanged {
-		for _, v := range s.services {
-			s.pools.updateHolds(v)
-		}
-	}
 	slices.SortFunc(s.pools.timed, fileOrder)
-	slices.SortFunc(s.pools.holds.services, fileOrder)
+	slices.SortFunc(s.pools.doubts.services, fileOrder)
 	s.overrides.reconfigure(s.services, d)
 	if first {
 		s.pools.notifier.starting(slices.DeleteFunc(slices.Clone(s.services), s.joined.has))
@@ -214,14 +208,14 @@ func (a *addition) inheritServers() {
 	for k, r := range each(a.old.servers) {
 		index[r.endpoint()] = k
 	}
-	a.pool, a.oldIndex, a.inquireAt = a.old.pool, make([]int, len(a.servers)), a.old.inquireAt
+	a.pool, a.oldIndex = a.old.pool, make([]int, len(a.servers))
 	for k, r := range each(a.servers) {
 		a.oldIndex[k] = -1
 		if at, found := index[r.endpoint()]; found {
 			old := &a.old.servers[at]
 			a.oldIndex[k] = at
 			r.override, r.drained, r.changedAt = old.override, old.drained, old.changedAt
-			r.unsure, r.used, r.held, r.heldAt = old.unsure, old.used, old.held, old.heldAt
+			r.unsure, r.inTable, r.inDoubt, r.doubtEnds = old.unsure, old.inTable, old.inDoubt, old.doubtEnds
 			r.hasFailed, r.took, r.checkedAt, r.misses = old.hasFailed, old.took, old.checkedAt, old.misses
 		}
 	}

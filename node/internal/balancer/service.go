@@ -26,7 +26,6 @@ type service struct {
 	servers   []server
 	checks    []check       // of all servers
 	steppedAt time.Duration // the pool's last step
-	inquireAt time.Duration // the earliest time for the next inquiry
 	index     int32         // in the file
 	addedIn   int32         // the generation that added it; 0 if it was there at startup
 
@@ -41,7 +40,7 @@ type service struct {
 	checksAll bool // see checks.coverReach
 	changed   bool // listed in pools.changed
 	timed     bool // listed in pools.timed
-	holding   bool // listed in holds.services
+	doubted   bool // listed in doubts.services
 	unordered bool // due for an OrderDestinations
 }
 
@@ -57,12 +56,12 @@ type server struct {
 	checkedAt time.Duration      // when it ended
 	misses    uint32             // failed probes
 	addedIn   int32              // as service.addedIn
-	heldAt    time.Duration      // see held
+	doubtEnds time.Duration      // see inDoubt
 	port      uint16             // in the IPVS table
 	drained   bool               // its drain has ended and it has left the table
 	unsure    bool               // it starts as down, but keepalived may have notified that it is up
-	used      bool               // the kernel may have connections to it
-	held      bool               // it stays in the table only for those; see hold.go
+	inTable   bool               // as of the last doubts.update
+	inDoubt   bool               // see doubt.go
 	hasFailed bool               // since its checks last changed
 }
 
@@ -78,10 +77,9 @@ type check struct {
 	index       int32        // in server.checks
 	timer       int32        // index in checks.timers; -1: not waiting
 	editedIn    int32        // the generation that changed it, until it succeeds; else 0
-	evidence    evidence
 	started     bool
 	passed      bool // the last probe succeeded
-	missed      bool // the last probe was sent, and failed
+	rejected    bool // the server refused the last probe, or answered wrongly
 	paused      bool
 	silent      bool // the last probe got no reply, which says nothing about the server
 	startedDown bool // it had failed with its previous parameters, or in the previous worker
@@ -142,13 +140,18 @@ func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs
 		d.Weight = min(weight, ipvs.MaxWeight)
 		list = append(list, d)
 	}
+	sorry := v.pool.SorryLine()
 	for k, r := range each(v.servers) {
-		if l := v.pool.Line(now, k); l.In || r.held {
+		l := v.pool.Line(now, k)
+		if sorry.In && l.In && r.is(vserver.SorryDestination(v.cfg)) { // the table has one entry for both
+			l.In, sorry.In = sorry.Weight == 0, sorry.Weight > 0
+		}
+		if l.In {
 			add(vserver.Destination(v.cfg, r.cfg), l.Weight)
 		}
 	}
-	if l := v.pool.SorryLine(); l.In {
-		add(vserver.SorryDestination(v.cfg), l.Weight)
+	if sorry.In {
+		add(vserver.SorryDestination(v.cfg), sorry.Weight)
 	}
 	if maglev {
 		ipvs.BalanceMH(list)
@@ -167,6 +170,12 @@ func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs
 		t = append(t, ipvs.Entry{Service: f, Destinations: list})
 	}
 	return t
+}
+
+// is reports whether a destination of the server's service is the server. Without NAT, the table has the port of the
+// service instead of the server's.
+func (r *server) is(d ipvs.Destination) bool {
+	return d.Addr == r.cfg.Addr.V && (d.Port == r.port || d.Forward != ipvs.NAT)
 }
 
 func (r *server) endpoint() netip.AddrPort { return netip.AddrPortFrom(r.cfg.Addr.V, r.port) }

@@ -91,9 +91,10 @@ func (c *check) unshare(now time.Duration) {
 	c.shared = nil
 }
 
-// leftToPeers reports whether enough other directors run the check, and this one needs no result of its own.
+// leftToPeers reports whether enough other directors run the check, and this one needs no result of its own. It needs
+// one about a server in doubt, because the votes do not say whether the server has refused.
 func (c *check) leftToPeers() bool {
-	return c.shared != nil && !c.shared.panel.Probes() && !c.service.checksAll
+	return c.shared != nil && !c.shared.panel.Probes() && !c.service.checksAll && (c.shared.verdict.Up || !c.server().inDoubt)
 }
 
 // watchReach takes the services whose reachability from this director decides its priority or its routes.
@@ -156,7 +157,7 @@ func (cs *checks) settlePanel(c *check) {
 	if o := sh.panel.Opinion(); o != sh.verdict {
 		wasUp, why := sh.verdict.Up, peerDown
 		if o.Up {
-			why, c.evidence = peerUp, noEvidence
+			why, c.rejected = peerUp, false
 		}
 		why, sh.verdict = cmp.Or(sh.panel.Tipped().Detail, why), o
 		c.server().explain(c, why, o.Up)

@@ -137,7 +137,7 @@ func TestSharedReasonOutlastsAnOldFailure(t *testing.T) {
 			}
 		}
 	}
-	const want = "connection refused; it may be only unreachable, so its connections are kept" // d1 has seen no refusal itself
+	const want = "connection refused"
 	if rows, _ := directors["d1"].Status(nil); rows[0].Servers[0].Up || rows[0].Servers[0].Detail != want {
 		t.Errorf("got %+v", rows[0].Servers[0])
 	}

@@ -56,20 +56,20 @@ func ActiveSysctls() []event.Sysctl {
 type tuning struct {
 	applied  bool
 	timeouts ipvs.Timeouts
-	expiry   expiry
+	stalls   bool // see expiry
 	connSync bool
 	active   bool // there are active-active VIPs
 }
 
-func (t *tuning) apply(out *outbox, g *config.Global, e expiry, connSync, active bool) {
+func (t *tuning) apply(out *outbox, g *config.Global, stalls, connSync, active bool) {
 	want := tuning{true, ipvs.Timeouts{TCP: g.LVSTimeoutTCP.V, TCPFin: g.LVSTimeoutTCPFin.V, UDP: g.LVSTimeoutUDP.V},
-		e, connSync, active}
+		stalls, connSync, active}
 	if *t == want {
 		return
 	}
 	*t = want
 	a := event.TuneIPVS{Timeouts: t.timeouts, Sysctls: ServiceSysctls()}
-	if e == expireNever {
+	if stalls {
 		a.Sysctls[slices.IndexFunc(a.Sysctls, func(s event.Sysctl) bool { return s.Name == expireNoDest })] = event.Sysctl{
 			Name: expireNoDest, Default: "1", Want: "0", Otherwise: "a real server that fails its check loses its connections"}
 	}

@@ -201,7 +201,7 @@ func (s *Services) status(v *service, here func(netip.Addr) bool) ServiceStatus 
 		Added: int64(v.addedIn), Servers: make([]RealServerStatus, len(v.servers))}
 	for k, r := range each(v.servers) {
 		st := RealServerStatus{Server: r.name(), Weight: r.cfg.Weight.V, Up: v.pool.Up(k),
-			ChangedAt: r.changedAt, Detail: r.describe(v.pool.Up(k)), Added: int64(r.addedIn), Order: r.describeOverride(),
+			ChangedAt: r.changedAt, Detail: s.describe(v, k), Added: int64(r.addedIn), Order: r.describeOverride(),
 			Taken: r.override.TakesOut(), Took: r.took, Misses: r.misses}
 		for _, c := range each(r.checks) {
 			row.Patience = max(row.Patience, detectionTime(c.cfg))
@@ -214,6 +214,21 @@ func (s *Services) status(v *service, here func(netip.Addr) bool) ServiceStatus 
 		row.Servers[k] = st
 	}
 	return row
+}
+
+// describe returns the detail of a server's status. For a failed server, it says if the connections are waiting.
+func (s *Services) describe(v *service, k int) string {
+	r := &v.servers[k]
+	switch {
+	case v.pool.Up(k) || !s.expiry.followsDoubts():
+	case r.inDoubt && len(s.checks.peers.members.Names) > 1:
+		return r.detail + "; its connections wait up to 4 minutes for its return, or for clusterctl rs maint"
+	case r.inDoubt:
+		return r.detail + "; its connections wait up to 4 minutes for its return"
+	case s.expiry.stalls && slices.ContainsFunc(v.syncedDestinations(k), s.expiry.isRemoved):
+		return r.detail + "; its connections stall while those of another server wait"
+	}
+	return r.detail
 }
 
 func (r *server) describeOverride() string {

@@ -3,6 +3,7 @@ package event
 import (
 	"net/netip"
 
+	"quorate/ipvs/connsync"
 	"quorate/node/internal/vserver"
 )
 
@@ -19,5 +20,10 @@ type Programmed struct {
 	Servers []netip.Addr // the real servers that were added
 }
 
+// Expired says that the kernel drops the connections of these removed destinations, provided that
+// net.ipv4.vs.expire_nodest_conn is 1 after the preceding actions.
+type Expired struct{ Destinations []connsync.Destination }
+
+func (Expired) action()    {}
 func (ShareFlows) action() {}
 func (Programmed) action() {}

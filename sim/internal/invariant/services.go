@@ -15,8 +15,7 @@ import (
 // S5: whenever a checker worker is idle, the IPVS table matches its configuration and probe results.
 // A virtual server has exactly the real servers whose checks are all up, with their weights. A failed
 // server is removed or, with inhibit_on_failure, has weight 0. Below its quorum, a virtual server has
-// only its sorry server, if it has one. A server that would be removed may stay with weight 0 for the sake of its
-// connections, unless it has refused its last probe. Once the world has been undisturbed for as long as a check
+// only its sorry server, if it has one. Once the world has been undisturbed for as long as a check
 // needs, the table also matches which real servers really answer.
 //
 // The verdicts are computed here independently of the code under test, by keepalived's rules: the
@@ -51,8 +50,6 @@ type checkState struct {
 	shared uint64                // the check's ID among the directors
 	peers  map[string]peerResult // by director
 	failed bool                  // the last probe failed
-
-	rejected bool // by the server itself
 }
 
 // WatchServices starts to check a director's new checker worker. page reads the worker's status.
@@ -81,7 +78,7 @@ func (o *Services) Saw(now time.Duration, ev node.Event) {
 				p.failures = 0
 				return
 			}
-			if p.failed, p.rejected = !ev.OK, ev.Rejected; !o.shared() {
+			if p.failed = !ev.OK; !o.shared() {
 				p.answered(ev.OK)
 				o.count(p.service)
 			}
@@ -93,12 +90,6 @@ func (o *Services) Saw(now time.Duration, ev node.Event) {
 	case node.TableRead:
 		o.failed = false
 	}
-}
-
-// mayHold reports whether a real server that is out of service may stay in the table. With shared_checks, a director
-// that has stopped probing forgets a refusal.
-func (o *Services) mayHold(r *config.RealServer) bool {
-	return o.shared() || !slices.ContainsFunc(o.byServer[r], func(p *checkState) bool { return !p.up && p.rejected })
 }
 
 // Probing records that a probe has started, so its result counts.
@@ -289,8 +280,6 @@ type verdicts struct {
 	up   func(*config.RealServer) bool
 	lost func(*config.VirtualServer) (lost, known bool)
 	here func(netip.Addr) bool // the director has the address
-	// mayHold reports whether a real server that is out of service may stay with weight 0.
-	mayHold func(*config.RealServer) bool
 }
 
 // differs describes how a table deviates from a configuration, or returns "".
@@ -361,7 +350,7 @@ func wrongServers(v *config.VirtualServer, e ipvs.Entry, is verdicts, sorry bool
 	}
 	for _, r := range v.RealServers {
 		if wrong := compare(netip.AddrPortFrom(r.Addr.V, port(r.LBKind.V, r.Port.V)), is.up(r) && !sorry,
-			r.InhibitOnFailure.V || is.mayHold(r), r.Weight.V); wrong != "" {
+			r.InhibitOnFailure.V, r.Weight.V); wrong != "" {
 			return wrong
 		}
 	}
@@ -393,7 +382,7 @@ func (o *Services) Idle() {
 		}
 	}
 	wrong := differs(o.conf, table,
-		verdicts{o.up, func(v *config.VirtualServer) (bool, bool) { return o.lost[v], true }, h.Local, o.mayHold})
+		verdicts{o.up, func(v *config.VirtualServer) (bool, bool) { return o.lost[v], true }, h.Local})
 	if wrong != o.reported && wrong != "" {
 		o.checker.violate(balanced, "the IPVS table on %s %s", h.Name(), wrong)
 	}
@@ -455,7 +444,7 @@ func (j *Checker) compareWithServers(h *Host, table ipvs.Table) string {
 		lost = sum == 0 || sum < v.Quorum.V-v.Hysteresis.V
 		// Within the hysteresis, the result depends on the history.
 		return lost, lost || all || sum >= v.Quorum.V+v.Hysteresis.V
-	}, h.Local, h.services.mayHold})
+	}, h.Local})
 	if unknown {
 		return ""
 	}

@@ -183,6 +183,14 @@ func (k *Kernel) balance(n *NIC, f *wire.Frame) bool {
 	if !ok {
 		return false
 	}
+	isRemoved := func() bool {
+		_, there := destination(e, c.dest.dest)
+		return c.bound && !there
+	}
+	if c != nil && l.expireNoDest && isRemoved() { // it was removed while the sysctl was 0
+		k.expire(c)
+		c = nil
+	}
 	if c == nil || !c.active && t.Flags&wire.SYN != 0 {
 		if t.Flags&wire.SYN == 0 && (!l.sloppy || t.Flags&wire.RST != 0) {
 			// With sloppy_tcp off, only a SYN creates a connection. The local TCP resets the rest.
@@ -202,7 +210,7 @@ func (k *Kernel) balance(n *NIC, f *wire.Frame) bool {
 		if d.Forward == ipvs.NAT {
 			l.back[connKey{from, d.AddrPort()}] = c
 		}
-	} else if _, there := destination(e, c.dest.dest); c.bound && !there {
+	} else if isRemoved() {
 		k.drops["ipvs: connection to a removed real server"]++ // expire_nodest_conn is 0
 		return true
 	}

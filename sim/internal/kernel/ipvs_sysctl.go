@@ -41,6 +41,9 @@ func (k *Kernel) SetIPVSSysctls(values map[string]string) (unknown []string) {
 // KeepConnections clears expire_nodest_conn.
 func (k *Kernel) KeepConnections() { k.useIPVS().expireNoDest = false }
 
+// ExpiresRemoved returns expire_nodest_conn.
+func (k *Kernel) ExpiresRemoved() bool { return k.useIPVS().expireNoDest }
+
 // expireRemoved models expire_nodest_conn as of Linux 5.9, which drops the connections at once.
 func (k *Kernel) expireRemoved(ops []ipvs.Op) {
 	for _, op := range ops {

@@ -101,6 +101,9 @@ func showSync(w io.Writer, s *api.Sync) {
 		!slices.ContainsFunc(s.Nodes, func(n api.SyncNode) bool { return n.Scan != nil && !n.Stalled || n.Paused != "" }) {
 		console.Say(w, "If this lasts, clusterctl status names the cause. Often a firewall drops traffic on lo.\n")
 	}
+	if len(s.VIPs) > 0 {
+		console.Say(w, "\"In sync\" does not count UDP flows or FTP data connections. To compare them: clusterctl sync verify\n")
+	}
 	showExcluded(w, excludedOf(s))
 	sourcenat.List(s.SourceNAT).Show(w)
 	showUnreachable(w, s.Silent)

@@ -56,6 +56,8 @@ func (w *worker) Act(a node.Action) {
 		w.table.Do(func(ipvs.Backend) { w.loop.Post(surveyed(a)) })
 	case node.Programmed, node.TableBarrier: // likewise
 		w.table.Do(func(ipvs.Backend) { w.loop.Post(a) })
+	case node.Expired:
+		w.table.IfExpiring(func() { w.loop.Post(a) })
 	case node.RememberServices:
 		// With many services, a change of check results alone is saved once a second, because the
 		// file is large.
@@ -183,6 +185,8 @@ func (w *worker) Input(v any) {
 		w.sync.Receive(v)
 	case node.Programmed:
 		w.sync.Programmed(v)
+	case node.Expired:
+		w.sync.Expired(v)
 	case control.Question:
 		if !v.ForChecker() || w.open.Load() >= maxOpen {
 			return // a healthy cluster worker never does this

@@ -27,7 +27,7 @@ type Queue struct {
 	done   chan struct{}
 	b      ipvs.Backend // of the working goroutine
 
-	lastDeletion   time.Time   // of a service or destination; used by the working goroutine only
+	lastScan       time.Time   // when an expiryScan began; used by the working goroutine only
 	surveyed       bool        // the table has been read once; used by the working goroutine only
 	hadConnections atomic.Bool // at that first reading
 	meter          meter       // used by the working goroutine only
@@ -95,8 +95,22 @@ func (q *Queue) Count(a node.CountTable) {
 // Tune queues a node.TuneIPVS action.
 func (q *Queue) Tune(a node.TuneIPVS) {
 	q.call(func(b ipvs.Backend) (node.Event, error) {
+		if slices.ContainsFunc(a.Sysctls, turnsExpiryOff) && q.tuning.expires() {
+			time.Sleep(expiryScan - time.Since(q.lastScan)) // it would also drop the connections of the next removal
+		}
 		q.cfg.SetError("IPVS settings", q.tuning.apply(b, a))
 		return nil, nil
+	})
+}
+
+func turnsExpiryOff(s node.Sysctl) bool { return s.Name == expireNoDest && s.Want == "0" }
+
+// IfExpiring queues a call of f, which happens only if the kernel then drops the connections of removed real servers.
+func (q *Queue) IfExpiring(f func()) {
+	q.Do(func(ipvs.Backend) {
+		if q.tuning.expires() {
+			f()
+		}
 	})
 }
 
@@ -219,8 +233,8 @@ func (q *Queue) apply(b ipvs.Backend, ops []ipvs.Op) (node.Event, error) {
 	err := b.Apply(ops)
 	if slices.ContainsFunc(ops, func(op ipvs.Op) bool {
 		return op.Kind == ipvs.DeleteDestination || op.Kind == ipvs.DeleteService
-	}) {
-		q.lastDeletion = time.Now()
+	}) && q.tuning.expires() {
+		q.lastScan = time.Now()
 	}
 	if errors.As(err, new(ipvs.Refused)) {
 		return node.OpsFailed(err), nil

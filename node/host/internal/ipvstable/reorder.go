@@ -32,7 +32,7 @@ func (q *Queue) reorder(b ipvs.Backend, want ipvs.Table, t *tuning) (node.Event,
 	if len(moves) == 0 {
 		return nil, nil
 	}
-	if time.Since(q.lastDeletion) < expiryScan {
+	if time.Since(q.lastScan) < expiryScan {
 		return node.OrderPostponed{}, nil
 	}
 	// A wrong order is better than closed connections, so nothing moves if expiry stays on.
@@ -48,6 +48,16 @@ func (q *Queue) reorder(b ipvs.Backend, want ipvs.Table, t *tuning) (node.Event,
 		return node.OpsFailed(err), nil
 	}
 	return nil, nil
+}
+
+// expires reports whether expire_nodest_conn is on.
+func (t *tuning) expires() (on bool) {
+	_ = t.in(func() error {
+		b, err := os.ReadFile(t.file(expireNoDest))
+		on = err == nil && strings.TrimSpace(string(b)) != "0"
+		return nil
+	})
+	return on
 }
 
 // pauseExpiry switches expire_nodest_conn off until resumeExpiry. The previous value is saved first,

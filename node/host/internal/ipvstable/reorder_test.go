@@ -36,7 +36,7 @@ func TestReorderProtectsConnections(t *testing.T) {
 	slices.Reverse(want[0].Destinations)
 	kernel := ipvstest.New(have)
 	var reported error
-	q := &Queue{b: kernel, cfg: Config{SetError: func(_ string, err error) { reported = err }}}
+	q := &Queue{b: kernel, tuning: tn, cfg: Config{SetError: func(_ string, err error) { reported = err }}}
 
 	if ev, err := q.reorder(kernel, want, tn); ev != nil || err != nil || reported == nil || len(kernel.Log) > 0 {
 		t.Errorf("without access to the sysctl: %v, %v, reported %v, applied %v", ev, err, reported, kernel.Log)
@@ -50,7 +50,7 @@ func TestReorderProtectsConnections(t *testing.T) {
 		t.Errorf("right after a deletion: %v, applied %v", ev, kernel.Log)
 	}
 
-	q.lastDeletion = time.Now().Add(-expiryScan)
+	q.lastScan = time.Now().Add(-expiryScan)
 	during := ""
 	kernel.Fail = func(ipvs.Op) error { during = expiry(); return nil }
 	if ev, err := q.reorder(kernel, want, tn); ev != nil || err != nil || reported != nil || len(kernel.Log) != 1 ||

@@ -395,6 +395,13 @@ func (f *Manager) SetVIPs(moving, active []netip.Addr, here map[netip.Addr]bool)
 	f.start()
 }
 
+// Expired passes on that the kernel drops the connections of removed real servers.
+func (f *Manager) Expired(a node.Expired) {
+	if f.pipe != nil {
+		f.pipe.send(supervisor.Flows{Expired: &flows.Expired{Destinations: a.Destinations}})
+	}
+}
+
 // Programmed records that the kernel has the services and real servers.
 func (f *Manager) Programmed(a node.Programmed) {
 	if f.ready = true; f.pipe != nil {

@@ -1,0 +1,280 @@
+package balancer
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"quorate/checker"
+	"quorate/config"
+	"quorate/ipvs"
+	"quorate/ipvs/ipvstest"
+	"quorate/node/internal/event"
+)
+
+// doubtConf has a setting, the head of a virtual server, and further lines of it.
+const doubtConf = `global_defs {
+%s
+}
+virtual_server %s {
+protocol TCP
+%s
+lb_kind DR
+delay_loop 2
+connect_timeout 1
+delay_before_retry 1
+real_server 10.2.0.1 80 {
+TCP_CHECK {
+}
+}
+real_server 10.2.0.2 80 {
+TCP_CHECK {
+}
+}
+real_server 10.2.0.3 80 {
+TCP_CHECK {
+}
+}
+}
+`
+
+// reply is what the director gets from a real server.
+type reply int
+
+const (
+	accepts reply = iota
+	refuses
+	silence
+)
+
+// doubtSite is a director with its kernel, in steps of 100 ms. Every real server has clients that keep sending.
+type doubtSite struct {
+	testing.TB
+	now     time.Duration
+	conf    *config.Config
+	s       *Services
+	kernel  ipvstest.Memory
+	saved   event.RememberServices
+	expires bool // expire_nodest_conn
+	pending map[time.Duration][]event.Event
+
+	active, inactive uint32 // the connections of each server
+	replies          [4]reply
+	// For the last removal of each server, by its number:
+	removedAt, resetAt [4]time.Duration
+	expired            [4]bool // connection sync has been told
+}
+
+func newDoubtSite(t testing.TB, setting, head, lines string) *doubtSite {
+	c, diags := config.Parse("k", config.Files{"k": fmt.Sprintf(doubtConf, setting, head, lines)}, config.Options{})
+	if diags.HasErrors() {
+		t.Fatal(diags)
+	}
+	h := &doubtSite{TB: t, conf: c, active: 5}
+	h.startWorker()
+	h.run(5 * time.Second)
+	return h
+}
+
+func (h *doubtSite) startWorker() {
+	h.s, h.pending = NewServices(), map[time.Duration][]event.Event{}
+	h.step(event.RecoveredServices{Keys: h.saved.Keys, Down: h.saved.Down})
+	h.step(event.Members{Self: "d1", Names: []string{"d1", "d2"}})
+	h.step(event.Configure{Config: h.conf})
+}
+
+// run wakes the machine only for its events and deadlines.
+func (h *doubtSite) run(d time.Duration) {
+	for end := h.now + d; h.now < end; {
+		h.now += 100 * time.Millisecond
+		for _, ev := range h.pending[h.now] {
+			h.step(ev)
+		}
+		if at, ok := h.s.Deadline(); ok && at <= h.now {
+			h.step(event.Tick{})
+		}
+	}
+}
+
+func (h *doubtSite) step(ev event.Event) {
+	h.s.Step(h.now, ev)
+	for _, a := range slices.Clone(h.s.Ready()) {
+		h.act(a)
+		for k := range h.removedAt {
+			if h.expires && h.isOut(k) && h.resetAt[k] == 0 {
+				h.resetAt[k] = h.now
+			}
+		}
+	}
+}
+
+func serverAddr(k int) netip.Addr { return netip.AddrFrom4([4]byte{10, 2, 0, byte(k)}) }
+
+func (h *doubtSite) isOut(k int) bool {
+	table, _ := h.kernel.Table()
+	return h.removedAt[k] != 0 && !slices.ContainsFunc(table[0].Destinations,
+		func(d ipvs.Destination) bool { return d.Addr == serverAddr(k) })
+}
+
+func (h *doubtSite) act(a event.Action) {
+	const soon = 100 * time.Millisecond
+	later := func(d time.Duration, ev event.Event) { h.pending[h.now+d] = append(h.pending[h.now+d], ev) }
+	switch a := a.(type) {
+	case event.ReadTable:
+		table, _ := h.kernel.Table()
+		for _, e := range table {
+			for k := range e.Destinations {
+				e.Destinations[k].ActiveConns, e.Destinations[k].InactiveConns = h.active, h.inactive
+			}
+		}
+		later(soon, event.TableRead{Table: table, HasConnections: len(table) > 0})
+	case event.ApplyOps:
+		if err := h.kernel.Apply(a.Ops); err != nil {
+			h.Fatal(err)
+		}
+		for _, op := range a.Ops {
+			if op.Kind == ipvs.DeleteDestination {
+				k := op.Destination.Addr.As4()[3]
+				h.removedAt[k], h.resetAt[k], h.expired[k] = h.now, 0, false
+			}
+		}
+	case event.TuneIPVS:
+		h.expires = slices.ContainsFunc(a.Sysctls, func(s event.Sysctl) bool { return s.Name == expireNoDest && s.Want == "1" })
+	case event.Expired:
+		for _, d := range a.Destinations {
+			h.expired[d.Server.Addr().As4()[3]] = true
+		}
+	case event.RememberServices:
+		h.saved = a
+	case event.RunProbe:
+		r, takes := h.replies[a.Check.For(a.Server).Target().Addr().As4()[3]], soon
+		if r == silence {
+			takes = time.Second
+		}
+		later(takes, event.ProbeResult{ID: a.ID, Result: checker.Result{OK: r == accepts, Rejected: r == refuses}})
+	}
+}
+
+// fates says what has become of the connections of each server.
+func (h *doubtSite) fates() string {
+	var list []string
+	for k := 1; k <= 3; k++ {
+		fate := "served"
+		if waited := (h.resetAt[k] - h.removedAt[k]).Round(time.Minute); h.resetAt[k] != 0 {
+			fate = fmt.Sprint("reset after ", waited.Minutes())
+		} else if h.isOut(k) {
+			fate = "stalled"
+		}
+		if h.expired[k] != (h.resetAt[k] != 0) {
+			fate += fmt.Sprint(", but expired is ", h.expired[k])
+		}
+		list = append(list, fate)
+	}
+	return strings.Join(list, "; ")
+}
+
+func TestConnectionsOfRemovedServers(t *testing.T) {
+	const tcp, mark = "10.1.0.1 80", "fwmark 1"
+	fail := func(k int, r reply, lasts time.Duration) func(*doubtSite) {
+		return func(h *doubtSite) { h.replies[k] = r; h.run(lasts) }
+	}
+	type steps []func(*doubtSite)
+	const brief, minute, long = 8 * time.Second, time.Minute, 10 * time.Minute
+	onlyInactive := func(h *doubtSite) { h.active, h.inactive = 0, 5 }
+	maint := func(h *doubtSite) {
+		h.step(event.ServerOrders{List: []event.ServerOrder{{Server: "10.2.0.1:80", Mode: "maint"}}})
+		h.run(brief)
+	}
+	// heldBy0110 leaves the kernel as release 0.11.0 does while it holds the first server.
+	heldBy0110 := func(h *doubtSite) {
+		table, _ := h.kernel.Table()
+		h.act(event.ApplyOps{Ops: []ipvs.Op{{Kind: ipvs.AddDestination, Service: table[0].Service,
+			Destination: ipvs.Destination{Addr: serverAddr(1), Port: 80, Forward: ipvs.Direct}}}})
+		h.expires = true
+	}
+	restart := func(h *doubtSite) { h.startWorker(); h.run(brief) }
+	for _, c := range []struct {
+		name, setting, head, lines string
+		steps                      steps
+		want                       string
+	}{
+		{"refuses", "", tcp, "", steps{fail(1, refuses, brief)}, "reset after 0; served; served"},
+		{"silent", "", tcp, "", steps{fail(1, silence, 3*minute)}, "stalled; served; served"},
+		{"dh", "", tcp, "lb_algo dh", steps{fail(1, silence, long)}, "reset after 4; served; served"},
+		{"returns", "", tcp, "", steps{fail(1, silence, 3*minute), fail(1, accepts, long)}, "served; served; served"},
+		{"refuses later", "", tcp, "", steps{fail(1, silence, minute), fail(1, refuses, brief)}, "reset after 1; served; served"},
+		{"maint", "", tcp, "", steps{fail(1, silence, minute), maint}, "reset after 1; served; served"},
+		{"another is in doubt", "", tcp, "", steps{fail(1, silence, minute), fail(2, refuses, minute), fail(1, accepts, brief)},
+			"served; reset after 1; served"},
+		{"quorum", "", tcp, "quorum 3\nsorry_server 10.2.0.3 80", steps{fail(1, refuses, minute)}, "stalled; stalled; served"},
+		{"UDP", "", tcp, "protocol UDP", steps{onlyInactive, fail(1, silence, brief)}, "reset after 0; served; served"},
+		{"mark with UDP", "", mark, "", steps{onlyInactive, fail(1, silence, brief)}, "reset after 0; served; served"},
+		{"mark with TCP", "", mark, "", steps{fail(1, silence, minute)}, "stalled; served; served"},
+		{"half-closed", "", tcp, "", steps{onlyInactive, fail(1, silence, minute)}, "stalled; served; served"},
+		{"on", "lvs_expire_nodest_conn on", tcp, "", steps{fail(1, silence, brief)}, "reset after 0; served; served"},
+		{"off", "lvs_expire_nodest_conn off", tcp, "", steps{fail(1, refuses, long)}, "stalled; served; served"},
+		{"restart", "", tcp, "", steps{fail(1, silence, minute), restart, fail(1, silence, long)}, "reset after 5; served; served"},
+		{"upgrade", "", tcp, "", steps{fail(1, silence, brief), heldBy0110, restart}, "stalled; served; served"},
+	} {
+		h := newDoubtSite(t, c.setting, c.head, c.lines)
+		for _, step := range c.steps {
+			step(h)
+		}
+		if got := h.fates(); got != c.want {
+			t.Errorf("%s: %s; want %s", c.name, got, c.want)
+		}
+	}
+}
+
+// Whatever the other servers do and whenever the worker restarts, the connections of a server that is only silent
+// outlast doubtLimit, and end when no other server has been removed for that long.
+func TestSilentServerIsNeverResetEarly(t *testing.T) {
+	for seed := range uint64(60) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		h := newDoubtSite(t, "", "10.1.0.1 80", []string{"", "quorum 2\nsorry_server 10.2.0.3 80"}[seed%2])
+		for range 30 {
+			if k := r.IntN(4); k == 0 {
+				h.startWorker()
+			} else if h.replies[k] = reply(r.IntN(3)); k == 1 && h.replies[k] == refuses {
+				h.replies[k] = silence
+			}
+			h.run(time.Duration(1+r.IntN(1<<r.IntN(12))) * 100 * time.Millisecond)
+			if waited := h.resetAt[1] - h.removedAt[1]; h.resetAt[1] != 0 && waited < doubtLimit-time.Second {
+				t.Fatalf("seed %d: reset after %v", seed, waited)
+			}
+		}
+		if h.run(doubtLimit + 10*time.Second); strings.Contains(h.fates(), "stalled") {
+			t.Errorf("seed %d: %s", seed, h.fates())
+		}
+	}
+}
+
+// The status names the connections that wait, and those that stall with them, only while that is so.
+func TestStatusOfWaitingConnections(t *testing.T) {
+	for setting, want := range map[string][2]string{
+		"":                           {"or for clusterctl rs maint", "while those of another server wait"},
+		"lvs_expire_nodest_conn on":  {},
+		"lvs_expire_nodest_conn off": {},
+	} {
+		h := newDoubtSite(t, setting, "10.1.0.1 80", "")
+		h.replies[1] = silence
+		h.run(10 * time.Second)
+		h.replies[2] = refuses
+		for _, wait := range []time.Duration{10 * time.Second, doubtLimit} {
+			h.run(wait)
+			services, _ := h.s.Status(nil)
+			for _, r := range services[0].Servers {
+				k := int(netip.MustParseAddrPort(r.Server).Addr().As4()[3])
+				_, said, _ := strings.Cut(r.Detail, "; its connections ")
+				if k < 3 && (!strings.HasSuffix(said, want[k-1]) || want[k-1] == "" && said != "") {
+					t.Errorf("with %q, after %v, %s has the detail %q", setting, h.now, r.Server, r.Detail)
+				}
+			}
+			want = [2]string{}
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package balancer
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"quorate/config"
+	"quorate/ipvs"
+	"quorate/ipvs/connsync"
+	"quorate/node/internal/event"
+	"quorate/node/internal/vserver"
+)
+
+// expiry decides net.ipv4.vs.expire_nodest_conn, which applies to all services alike. With 0, the kernel drops the
+// packets of a removed real server's connections. With 1, it forgets those connections, so their clients are reset.
+type expiry struct {
+	setting   config.Value[string] // lvs_expire_nodest_conn
+	hostFixed bool                 // see event.TableRead.ExpiryFixed
+	stalls    bool                 // the sysctl is 0
+	// removed are the destinations whose connections the kernel still has, because they stall.
+	removed map[connsync.Destination]bool
+}
+
+// followsDoubts reports whether the doubts decide. Otherwise the value is fixed.
+func (e *expiry) followsDoubts() bool { return e.setting.V == "auto" || !e.setting.Set && !e.hostFixed }
+
+// decide sets stalls for a state of the doubts.
+func (e *expiry) decide(inDoubt bool) {
+	e.stalls = e.setting.V == "off" || e.followsDoubts() && inDoubt
+}
+
+// note follows the operations on the table.
+func (e *expiry) note(ops []ipvs.Op) {
+	for _, op := range each(ops) {
+		switch d := syncedDestination(op.Service.Key, op.Destination.AddrPort()); op.Kind {
+		case ipvs.DeleteDestination:
+			e.removed[d] = true
+		case ipvs.AddDestination:
+			delete(e.removed, d)
+		default:
+		}
+	}
+}
+
+// adopt notes the servers that are in doubt when the worker starts, because its predecessor has removed them.
+func (e *expiry) adopt(services []*service) {
+	for _, v := range services {
+		for k, r := range each(v.servers) {
+			if !r.inDoubt {
+				continue
+			}
+			for _, d := range v.syncedDestinations(k) {
+				e.removed[d] = true
+			}
+		}
+	}
+}
+
+func (e *expiry) isRemoved(d connsync.Destination) bool { return e.removed[d] }
+
+// syncedDestinations returns a server's destination for each address of its service.
+func (v *service) syncedDestinations(server int) (list []connsync.Destination) {
+	d := vserver.Destination(v.cfg, v.servers[server].cfg)
+	for _, f := range v.frontends {
+		if d.Forward != ipvs.NAT {
+			d.Port = f.Port
+		}
+		list = append(list, syncedDestination(f.Key, d.AddrPort()))
+	}
+	return list
+}
+
+func syncedDestination(k ipvs.Key, server netip.AddrPort) connsync.Destination {
+	if k.FWMark != 0 {
+		return connsync.Destination{Mark: k.FWMark, Server: server}
+	}
+	return connsync.Destination{Protocol: byte(k.Protocol), Virtual: netip.AddrPortFrom(k.Addr, k.Port), Server: server}
+}
+
+// expiredPerAction keeps an Expired within one message between workers.
+const expiredPerAction = 64
+
+// flush tells connection sync of the removed destinations, once their connections no longer stall.
+func (e *expiry) flush(out *outbox, synced bool) {
+	if e.stalls || len(e.removed) == 0 {
+		return
+	}
+	if synced {
+		for list := range slices.Chunk(slices.SortedFunc(maps.Keys(e.removed), compareDestinations), expiredPerAction) {
+			out.Emit(event.Expired{Destinations: list})
+		}
+	}
+	clear(e.removed)
+}
+
+func compareDestinations(a, b connsync.Destination) int {
+	return cmp.Or(a.Virtual.Compare(b.Virtual), cmp.Compare(a.Mark, b.Mark), cmp.Compare(a.Protocol, b.Protocol),
+		a.Server.Compare(b.Server))
+}
