@@ -104,7 +104,8 @@ func TestSyncIsSelective(t *testing.T) {
 		if n, _ := s.counters("d2", "-t", 84); n != 0 {
 			s.Errorf(`the backup has %d connections of a service with "flows off"`, n)
 		}
-		s.prints("d1", "sync status", 0, " in sync\nNot synced because of \"flows off\": tcp 192.168.2.240:84")
+		s.prints("d1", "sync status", 0, " in sync\n\"In sync\" does not count UDP flows",
+			"\nNot synced because of \"flows off\": tcp 192.168.2.240:84")
 		s.prints("d1", "sync verify", 0, "all")
 		resumed, err := s.client(84, s.sources[:8]).OpenMany(s.ctx, 8)
 		s.check(err)
