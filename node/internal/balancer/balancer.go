@@ -226,7 +226,8 @@ func (s *Services) Deadline() (next time.Duration, found bool) {
 		consider(v.pool.Deadline(s.out.now))
 	}
 	consider(s.table.Deadline())
-	consider(s.pools.doubts.next, len(s.pools.doubts.services) > 0 && s.isPlanned())
+	awaitsPlan := s.pools.doubts.next <= s.out.now && !s.isPlanned() // see endStall
+	consider(s.pools.doubts.next, len(s.pools.doubts.services) > 0 && !awaitsPlan)
 	consider(s.nextSurvey())
 	consider(s.routing.machine.Deadline())
 	consider(s.routing.surveyAt, s.routing.stale)
