@@ -81,9 +81,10 @@ func (r *Relay) closeExpired(row connsync.Entry) {
 	if row.IsTemplate() || row.Over() || !r.expiry.covers(row) {
 		return
 	}
-	// A pending report is newer than the row, for example of a UDP flow that has moved.
 	a := r.find(virtual(row))
-	if a == nil || !a.here || !a.mine || r.isPending(a, row) || !r.room(a, closing) {
+	owns := a != nil && a.here && a.mine
+	// A pending report is newer than the row, for example of a UDP flow that has moved.
+	if !owns || r.isPending(a, row) || !r.room(a, closing) {
 		return
 	}
 	c := row.Conn()

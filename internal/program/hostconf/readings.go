@@ -46,8 +46,8 @@ func TwoReadings(text, own string) (refused config.Diagnostics) {
 		movesComment := strings.ContainsAny(afterBackslash, "#!")
 		isComment := strings.IndexAny(strings.TrimSpace(line), "#!") == 0
 		reported := func(d config.Diagnostic) bool { return int(d.Line) == k+1 }
-		if unclear := len(line) > maxKeepalivedLine || movesComment && !isComment; unclear && !trusted[line] &&
-			!slices.ContainsFunc(refused, reported) {
+		unclear := len(line) > maxKeepalivedLine || movesComment && !isComment
+		if unclear && !trusted[line] && !slices.ContainsFunc(refused, reported) {
 			refused = append(refused, config.Diagnostic{Severity: config.Error, Code: codeTwoReadings,
 				Pos: config.At(Main, k+1, 1), Message: "keepalived could read a part of this comment as configuration",
 				Hint: "delete the comment"})

@@ -39,7 +39,10 @@ func (d *doubts) update(v *service) {
 	now, doubted := d.out.now, false
 	for k, r := range each(v.servers) {
 		in, was := v.inTable(now, k), r.inDoubt
-		if r.inDoubt = !in && (was || r.inTable && d.adopted) && v.mayBeFine(k); r.inDoubt && !was {
+		leaves := !in && r.inTable && d.adopted
+		staysOut := !in && was
+		r.inDoubt = (leaves || staysOut) && v.mayBeFine(k)
+		if r.inDoubt && !was {
 			d.begin(v, r)
 		}
 		if r.inTable, doubted = in, doubted || r.inDoubt; r.inDoubt != was {

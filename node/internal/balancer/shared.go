@@ -94,7 +94,11 @@ func (c *check) unshare(now time.Duration) {
 // leftToPeers reports whether enough other directors run the check, and this one needs no result of its own. It needs
 // one about a server in doubt, because the votes do not say whether the server has refused.
 func (c *check) leftToPeers() bool {
-	return c.shared != nil && !c.shared.panel.Probes() && !c.service.checksAll && (c.shared.verdict.Up || !c.server().inDoubt)
+	if c.shared == nil || c.shared.panel.Probes() {
+		return false
+	}
+	needsReason := !c.shared.verdict.Up && c.server().inDoubt
+	return !c.service.checksAll && !needsReason
 }
 
 // watchReach takes the services whose reachability from this director decides its priority or its routes.
