@@ -195,8 +195,11 @@ func (s *Services) endStall() {
 	s.expiry.flush(&s.out, s.connSync.enabled())
 }
 
+// isPlanned reports whether the kernel has been given every change: those of the pools, and those that only
+// the reconciler knows of.
 func (s *Services) isPlanned() bool {
-	return s.tuning.applied && s.table.Known() && len(s.pools.changed) == 0
+	pending := len(s.pools.changed) > 0 || s.table.Pending()
+	return s.tuning.applied && s.table.Known() && !pending
 }
 
 func (s *Services) tune() {

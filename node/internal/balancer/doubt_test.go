@@ -278,3 +278,25 @@ func TestStatusOfWaitingConnections(t *testing.T) {
 		}
 	}
 }
+
+// A reload that only removes a service changes no pool, but its plan is pending all the same.
+func TestStallOutlastsPendingRemoval(t *testing.T) {
+	h := newDoubtSite(t, "", "10.1.0.1 80", "")
+	both := *h.conf
+	other, _ := config.Parse("k", config.Files{"k": "virtual_server 10.1.0.2 80 {\nprotocol TCP\n" +
+		"real_server 10.2.0.9 80 {\n}\n}\n"}, config.Options{})
+	both.VirtualServers = slices.Concat(h.conf.VirtualServers, other.VirtualServers)
+	h.step(event.Configure{Config: &both})
+	h.replies[1] = silence
+	h.run(10 * time.Second)
+
+	h.s.table.ReadBy(h.now) // no plan is made during a read
+	h.step(event.Configure{Config: other})
+	if got, want := h.fates(), "stalled; served; served"; got != want {
+		t.Errorf("before the plan: %s; want %s", got, want)
+	}
+	h.run(time.Second)
+	if !h.expires || !h.expired[1] {
+		t.Errorf("after the plan: expire_nodest_conn is %v, and expired is %v", h.expires, h.expired[1])
+	}
+}

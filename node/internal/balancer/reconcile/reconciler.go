@@ -132,8 +132,12 @@ func (r *Reconciler) Tick(now time.Duration, changed bool) {
 	}
 }
 
+// Pending reports whether the next plan may change the table even if no service has changed: it has
+// services to delete, or must compare all of them.
+func (r *Reconciler) Pending() bool { return r.invalid || len(r.released) > 0 }
+
 func (r *Reconciler) dirty(changed bool) bool {
-	return changed || r.invalid || r.checkpoint.down.changed || len(r.released) > 0
+	return changed || r.Pending() || r.checkpoint.down.changed
 }
 
 // WantsPlan reports whether Plan should be called now. changed is as for Tick.
