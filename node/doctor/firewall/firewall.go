@@ -140,6 +140,7 @@ type Drop struct {
 	managed                       string // the program that writes these rules: firewalld or ufw
 	base                          *chain
 	at                            string // the chain that has the rule
+	by                            *rule  // nil: the policy
 	seen                          Packet // as that chain sees it
 }
 

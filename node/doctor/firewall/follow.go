@@ -160,7 +160,7 @@ func (s *Ruleset) sortBases() {
 
 func (s *Ruleset) drop(c *chain, v variant) Drop {
 	d := Drop{Program: c.program, Family: c.family, Table: c.table, Chain: c.name, Rule: "policy drop",
-		managed: s.manager(c), base: c, at: c.name, seen: v.packet}
+		managed: s.manager(c), base: c, at: c.name, by: v.by, seen: v.packet}
 	if v.by != nil {
 		d.Rule, d.at = v.by.text, v.by.chain.name
 	}

@@ -44,13 +44,14 @@ func (d Drop) allowInFirewalld(p Packet) (command, last string) {
 	if p.DPort > 0 {
 		what = fmt.Sprintf("--add-port=%d/%s", p.DPort, nameOf(p.Proto))
 	}
-	return "firewall-cmd " + scope + what + " && firewall-cmd --runtime-to-permanent", ""
+	// --reload would discard other programs' runtime rules, and --runtime-to-permanent would save them.
+	return "firewall-cmd " + scope + what + " && firewall-cmd --permanent " + scope + what, ""
 }
 
 // firewalldScope returns the option of firewall-cmd that selects the zone or policy of a drop. explicit
 // is set if a rule of the user drops the packet before the open ports are considered.
 func (d Drop) firewalldScope(p Packet) (option string, explicit bool) {
-	name, named := strings.CutPrefix(d.at, "filter_IN_")
+	name, named := strings.CutPrefix(d.firewalldChain(), zoneChainPrefix)
 	if !named && p.In == "" {
 		return "", false
 	}
@@ -64,10 +65,38 @@ func (d Drop) firewalldScope(p Packet) (option string, explicit bool) {
 			break
 		}
 	}
-	if policy, found := strings.CutPrefix(name, "policy_"); found {
+	if policy, found := strings.CutPrefix(name, policyPrefix); found {
 		return "--policy=" + shellescape.Quote(policy) + " ", explicit
 	}
 	return "--zone=" + shellescape.Quote(name) + " ", explicit
+}
+
+// firewalld names the input chain of a zone filter_IN_ZONE, and that of a policy filter_IN_policy_NAME.
+const (
+	zoneChainPrefix = "filter_IN_"
+	policyPrefix    = "policy_"
+)
+
+// firewalldChain returns the chain whose name tells the zone or policy of a drop. Since firewalld 2.0, a
+// dispatch chain calls a zone and then rejects the packets that the zone has not accepted. That chain is
+// filter_INPUT_POLICIES, or filter_IN_ZONE_to_HOST since 2.5.
+func (d Drop) firewalldChain() string {
+	dispatches := d.at == "filter_INPUT_POLICIES" || strings.HasSuffix(d.at, "_to_HOST")
+	if !dispatches || d.by == nil {
+		return d.at
+	}
+	last := d.at
+	for i := range d.by.chain.rules {
+		r := &d.by.chain.rules[i]
+		if r == d.by {
+			break
+		}
+		name, named := strings.CutPrefix(r.target, zoneChainPrefix)
+		if named && !strings.HasPrefix(name, policyPrefix) {
+			last = r.target
+		}
+	}
+	return last
 }
 
 func (d Drop) allowInUFW(p Packet) (command, last string) {
