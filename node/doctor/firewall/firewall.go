@@ -2,7 +2,6 @@ package firewall
 
 import (
 	"net/netip"
-	"slices"
 	"strings"
 )
 
@@ -59,12 +58,17 @@ type Ruleset struct {
 // chain is one of a table; those with a hook are where packets come in.
 type chain struct {
 	program, family, table, name string
+	backend                      string    // nftBackend, or the program whose own tables have the chain
+	listed                       []listing // the rules in nft's view
 	hook, policy                 string
 	rules                        []rule
 	priority                     int
 	sourceNAT                    bool // a NAT chain at the postrouting hook
 	destNAT                      bool // a NAT chain at the prerouting hook
 }
+
+// nftBackend is the kernel's nf_tables, which nft and iptables-nft share.
+const nftBackend = "nft"
 
 type rule struct {
 	text    string // for people
@@ -153,7 +157,7 @@ func (c *chain) sees(p *Packet) bool {
 
 func (s *Ruleset) find(from *chain, name string) *chain {
 	for _, c := range s.chains {
-		if c.program == from.program && c.family == from.family && c.table == from.table && c.name == name {
+		if c.backend == from.backend && c.family == from.family && c.table == from.table && c.name == name {
 			return c
 		}
 	}
@@ -163,25 +167,20 @@ func (s *Ruleset) find(from *chain, name string) *chain {
 // Parse reads what the programs have printed. What cannot be read drops nothing.
 func Parse(dumps []Dump) (*Ruleset, error) {
 	s := &Ruleset{}
+	var shared Ruleset // what iptables-nft has printed
 	for _, d := range dumps {
-		if d.Program == "nft" {
+		switch {
+		case d.Program == "nft":
 			if err := s.parseNFT(d.Text); err != nil {
 				return nil, err
 			}
-			continue
-		}
-		s.parseIPTables(d.Program, d.Text)
-	}
-	// nft lists the tables of iptables-nft as well, and understands less of them
-	for _, d := range dumps {
-		if d.Program != "nft" && strings.Contains(d.Text, "(nf_tables)") {
-			s.chains = slices.DeleteFunc(s.chains, func(c *chain) bool {
-				return c.program == "nft" && slices.ContainsFunc(s.chains, func(o *chain) bool {
-					return o.program == d.Program && o.family == c.family && o.table == c.table
-				})
-			})
+		case strings.Contains(d.Text, "(nf_tables)"):
+			shared.parseIPTables(d.Program, d.Text)
+		default:
+			s.parseIPTables(d.Program, d.Text)
 		}
 	}
+	s.addShared(shared.chains)
 	s.sortBases()
 	return s, nil
 }

@@ -26,7 +26,7 @@ func (s *Ruleset) parseIPTables(program, text string) {
 			if len(f) < 2 {
 				continue
 			}
-			c := &chain{program: program, family: family, table: table, name: f[0],
+			c := &chain{program: program, backend: program, family: family, table: table, name: f[0],
 				priority: priorities[table]}
 			if f[1] != "-" { // one of the kernel
 				c.hook, c.policy = strings.ToLower(f[0]), strings.ToLower(f[1])
@@ -37,7 +37,7 @@ func (s *Ruleset) parseIPTables(program, text string) {
 			s.chains = append(s.chains, c)
 		case strings.HasPrefix(line, "-A "):
 			w := split(line)
-			if c := s.find(&chain{program: program, family: family, table: table}, w[1]); c != nil {
+			if c := s.find(&chain{backend: program, family: family, table: table}, w[1]); c != nil {
 				c.add(iptablesRule(w[2:], program+" "+line))
 			}
 		}

@@ -13,9 +13,13 @@ func (s *Ruleset) manager(c *chain) string {
 	if c.table == "firewalld" {
 		return c.table
 	}
+	// ufw writes only iptables' built-in chains, and its rules may not get past a native one.
+	if c.hasNativeRule() || c.name != strings.ToUpper(c.hook) {
+		return ""
+	}
 	if slices.ContainsFunc(s.chains, func(o *chain) bool {
 		ofUFW := strings.HasPrefix(o.name, "ufw-") || strings.HasPrefix(o.name, "ufw6-")
-		return ofUFW && o.program == c.program && o.table == c.table
+		return ofUFW && o.backend == c.backend && o.family == c.family && o.table == c.table
 	}) {
 		return "ufw"
 	}

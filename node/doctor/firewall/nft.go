@@ -28,8 +28,9 @@ func (s *Ruleset) parseNFT(text string) error {
 			}
 		}
 		if v, is := o["chain"].(object); is {
-			c := &chain{program: "nft", family: word(v["family"]), table: word(v["table"]),
-				name: word(v["name"]), hook: word(v["hook"]), policy: word(v["policy"])}
+			c := &chain{program: "nft", backend: nftBackend, family: word(v["family"]),
+				table: word(v["table"]), name: word(v["name"]), hook: word(v["hook"]),
+				policy: word(v["policy"])}
 			priority, _ := v["prio"].(float64)
 			c.priority = int(priority)
 			if word(v["type"]) == "nat" {
@@ -43,12 +44,14 @@ func (s *Ruleset) parseNFT(text string) error {
 		if !is {
 			continue
 		}
-		c := s.find(&chain{program: "nft", family: word(v["family"]), table: word(v["table"])},
+		c := s.find(&chain{backend: nftBackend, family: word(v["family"]), table: word(v["table"])},
 			word(v["chain"]))
 		exprs, _ := v["expr"].([]any)
 		if c != nil {
 			named := func(name string) []any { return sets[c.family+" "+c.table+" "+name] }
-			c.add(nftRules(exprs, fmt.Sprint("rule with handle ", v["handle"]), named)...)
+			rules := nftRules(exprs, fmt.Sprint("rule with handle ", v["handle"]), named)
+			c.add(rules...)
+			c.listed = append(c.listed, newListing(exprs, rules))
 		}
 	}
 	return nil
@@ -88,7 +91,9 @@ func nftRules(exprs []any, text string, named func(string) []any) (out []rule) {
 			case "vmap":
 				m, _ := v.(object)
 				return append(out, nftMap(r, m, named)...)
-			case "limit", "xt", "quota", "connlimit", "ct count", "meter":
+			case "xt":
+				r.setExtension(v)
+			case "limit", "quota", "connlimit", "ct count", "meter":
 				r.tests = append(r.tests, unknown)
 			}
 		}
