@@ -49,6 +49,7 @@ func TestBGPOperations(t *testing.T) {
 	w.sh("gw", "cd /proc/sys/net/ipv4 && echo 1 | tee ip_forward fib_multipath_hash_policy && "+
 		"echo 0 | tee conf/*/send_redirects")
 	w.sh("client", "ip route add default via 192.168.2.1")
+	w.sh("rs1", "ip route add default via 192.168.2.1")
 	w.ctl("rs1", "realserver", "setup", "--vip", routedVIP.String())
 	w.web("rs1")
 	r := w.startBGPRouter(routerlab.BIRD, "d1", "d2")

@@ -22,6 +22,11 @@ func OnRealServers() []Check {
 			"Whether the VIP is configured on lo or a tunnel interface, as a /32 or /128",
 			"the server does not accept the packets that the directors forward",
 			(*patient).serverAddress},
+		{"server-route",
+			"Whether a default route carries the replies from the VIP, in the main table or through a " +
+				"routing rule",
+			"clients behind a router get no reply, although health checks succeed",
+			(*patient).serverRoute},
 		{"server-tunnel",
 			"Whether rp_filter and the TCP segment size (MSS) are suitable for a tunnel",
 			"client packets that are sent through the tunnel are dropped",
@@ -106,6 +111,24 @@ func (p *patient) serverAddress() {
 		} else if dev := s.device(); !p.Interfaces[dev].Up {
 			p.add(Critical, "ip link set "+shellescape.Quote(dev)+" up", "%s is down", dev)
 		}
+	}
+}
+
+// serverRoute only warns, because the clients may all be on the server's subnets. The facts have only the
+// main table's default route, so the finding names its VIP, for which clusterctl looks at the other routes.
+func (p *patient) serverRoute() {
+	for _, s := range p.Serves {
+		if dev := p.exit(s.VIP.Is6()); dev != "" && dev != "lo" { // IPv6 puts an unreachable route on lo
+			continue
+		}
+		command := "ip route replace default via GATEWAY"
+		if s.VIP.Is6() {
+			command = "ip -6 route replace default via GATEWAY dev INTERFACE"
+		}
+		f := p.add(Warning, "", "this host has no default route for replies from %s", s.VIP)
+		f.VIP = s.VIP
+		f.Note = "do nothing if all clients are on this host's subnets or behind its static routes; " +
+			"otherwise restore the route in the network configuration, or run " + command
 	}
 }
 

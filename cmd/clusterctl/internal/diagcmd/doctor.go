@@ -24,6 +24,7 @@ import (
 	"quorate/cmd/clusterctl/lint"
 	"quorate/cmd/clusterctl/support"
 	"quorate/config"
+	"quorate/internal/base/replyroute"
 	"quorate/internal/program/console"
 	"quorate/node"
 	"quorate/node/doctor"
@@ -229,8 +230,24 @@ func examineServer(ctx context.Context, c *cli.Session, vips []string, tunnel bo
 		cs.Serves = append(cs.Serves, s)
 	}
 	r := doctor.Judge(cs, examine.Host(ctx, cs, ""))
+	dropRoutedVIPs(&r)
 	r.Host, r.For = lint.ShortHost(), "a real server of "+strings.Join(vips, ", ")
 	return &api.Examinations{Reports: []doctor.Report{r}}, nil
+}
+
+// dropRoutedVIPs removes the warning about a missing default route for each VIP whose replies have another
+// way out, such as policy routing or a multipath route.
+func dropRoutedVIPs(r *doctor.Report) {
+	r.Findings = slices.DeleteFunc(r.Findings, func(f doctor.Finding) bool {
+		if f.Check != "server-route" {
+			return false
+		}
+		routed, err := replyroute.Exists(f.VIP)
+		if err != nil {
+			r.Unseen = append(r.Unseen, "the route for replies from "+f.VIP.String()+": "+err.Error())
+		}
+		return routed || err != nil
+	})
 }
 
 // ownsVIP reports whether a clusterd on this host is MASTER for an address.
