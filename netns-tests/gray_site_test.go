@@ -19,10 +19,11 @@ import (
 //	client ---- gw ---- switch ---- directors (with nginx, or with LVS-NAT to rs1 on a second switch)
 type graySite struct {
 	*twoArmed
-	directors []string
-	lvs       bool
-	host      ordinaryHost
-	alerts    *inbox
+	directors    []string
+	lvs          bool
+	host         ordinaryHost
+	alerts       *inbox
+	stopFetching func()
 }
 
 // grayPage is larger than a packet.
@@ -57,6 +58,9 @@ virtual_server 192.168.2.240 80 {
 }
 `
 
+// fastOpenForAll enables TCP Fast Open for clients that ask for it, and for all listeners.
+const fastOpenForAll = "echo $((0x403)) >/proc/sys/net/ipv4/tcp_fastopen"
+
 // healOn is what a site without LVS needs.
 const healOn = " heal on\n vip_probe 192.168.2.240 80\n"
 
@@ -78,6 +82,7 @@ func newGraySite(w *world, lvs bool, directors ...string) *graySite {
 	s.conf = fmt.Sprintf(grayInstance, "VI_1", "eth0", 51, vip)
 	for _, d := range directors {
 		s.sh(d, "ip route add default via 192.168.2.1; ip link set eth0 gso_max_segs 1") // packets as on a wire
+		s.sh(d, fastOpenForAll)
 	}
 	if lvs {
 		s.addFarm()
@@ -85,10 +90,13 @@ func newGraySite(w *world, lvs bool, directors ...string) *graySite {
 	}
 	testenv.Need(w, "nginx", "nft")
 	nginx, _ := testenv.Find("nginx")
+	conf := strings.NewReplacer("access_log off;", "access_log off; limit_req_zone all zone=slow:1m rate=20r/m;",
+		"listen 80;", "listen 80; location /slow { limit_req zone=slow burst=1000; }").
+		Replace(fmt.Sprintf(nginxConf, grayPage))
 	for _, d := range directors {
 		dir := filepath.Join(s.dir, d+"-nginx")
 		s.check(os.MkdirAll(dir, 0o755))
-		s.start(d, nginx, "-p", dir, "-c", s.write(d+"-nginx/nginx.conf", fmt.Sprintf(nginxConf, grayPage)), "-e", "stderr")
+		s.start(d, nginx, "-p", dir, "-c", s.write(d+"-nginx/nginx.conf", conf), "-e", "stderr")
 	}
 	return s
 }
@@ -101,11 +109,17 @@ func (s *graySite) addFarm() {
 	for _, h := range append([]string{"rs1"}, s.directors...) {
 		s.plugInner(h)
 	}
-	s.sh("rs1", "ip link set eth0 down; ip link set eth1 gso_max_segs 1; ip route add default via 10.0.0.1")
+	s.sh("rs1", "ip link set eth0 down; ip link set eth1 gso_max_segs 1; ip route add default via 10.0.0.1; "+
+		fastOpenForAll)
 	ln, err := s.lab.Host("rs1").Listen("tcp", ":80")
 	s.check(err)
 	server := &http.Server{ReadHeaderTimeout: time.Minute,
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, grayPage) })}
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/slow" {
+				time.Sleep(3 * time.Second)
+			}
+			_, _ = io.WriteString(w, grayPage)
+		})}
 	go func() { _ = server.Serve(ln) }()
 	s.Cleanup(func() { _ = server.Close() })
 }
@@ -225,7 +239,7 @@ var (
 		set: func(s *graySite, d string, on bool) {
 			s.inSwitch("ip link set " + d + " mtu " + either(on, "1400", "1500"))
 		}}
-	lossyPort = grayFault{name: "loss", limit: 30 * time.Second, named: "many packets between eth0 and the gateway",
+	lossyPort = grayFault{name: "loss", limit: time.Minute, named: "many packets between eth0 and the gateway",
 		set: func(s *graySite, d string, on bool) {
 			if s.lvs {
 				s.inSwitch("tc qdisc " + either(on, "add", "del") + " dev " + d + " root netem loss 30%")

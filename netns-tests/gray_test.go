@@ -243,7 +243,8 @@ func (s *graySite) upgradeWithoutMemory(d string) {
 	s.check(s.director(d).Upgrade(s.ctx))
 }
 
-// An upgraded director may not know what has worked on its host. The other director knows the clients.
+// An upgraded director may not know what has worked on its host. The other director knows the clients, and
+// the size that the gateway answers.
 func TestFaultsOutlastUpgrade(t *testing.T) {
 	t.Parallel()
 	s := newGraySite(newWorld(t), false, pair...)
@@ -263,9 +264,10 @@ func TestFaultsOutlastUpgrade(t *testing.T) {
 		f.set(s, "d1", false)
 		s.owned(15*time.Second, "d1", vip, pair...)
 	}
+	s.ctl("d1", "push", s.write("gray.conf", s.conf+"cluster {\n vip_probe 192.168.2.240 80\n}\n"), "--watch", "0")
 	wrongMTU.set(s, "d1", true)
 	s.upgradeWithoutMemory("d1")
-	s.comesToPrint(wrongMTU.limit, "d2", "status", "CRITICAL", "that used to be served")
+	s.comesToPrint(wrongMTU.limit, "d2", "status", "CRITICAL", wrongMTU.named)
 }
 
 // The director with the higher priority has no program on the probed port, and no tracker that would notice.
@@ -288,7 +290,7 @@ func TestRouteMissingSinceBoot(t *testing.T) {
 	s := newGraySite(newWorld(t), false, pair...)
 	lostRoute.set(s, "d1", true)
 	s.form(pair...)
-	s.ctl("d1", "push", s.write("gray.conf", s.conf+"cluster {\n heal on\n}\n"), "--watch", "0")
+	s.ctl("d1", "push", s.write("gray.conf", s.conf+"cluster {\n"+healOn+"}\n"), "--watch", "0")
 	s.servedWithin(20*time.Second, time.Now())
 	s.comesToPrint(10*time.Second, "d2", "status", "DEGRADED", "d1: there is no route to the clients")
 	s.check(s.director("d1").Upgrade(s.ctx))

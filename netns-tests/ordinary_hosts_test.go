@@ -19,10 +19,8 @@ type ordinaryHost struct {
 	changes []harmlessChange
 	// faults replace those of the same name.
 	faults []grayFault
-	// hidesLink says that the router's pings cannot measure the link.
+	// hidesLink says that the router answers no pings.
 	hidesLink bool
-	// limitsPings says that they measure it only slowly.
-	limitsPings bool
 }
 
 type harmlessChange struct {
@@ -222,7 +220,7 @@ var ordinaryHosts = []ordinaryHost{
 		}}},
 		faults: []grayFault{command(lostRoute, "ip route del 203.0.113.0/24", "ip route add 203.0.113.0/24 via 192.168.2.1")}},
 	{name: "no-pings", hidesLink: true, setUpRouter: func(s *graySite) { s.filterPings(allPings) }},
-	{name: "limited-pings", limitsPings: true, setUpRouter: func(s *graySite) { s.filterPings(twoPingsASecond) }},
+	{name: "limited-pings", setUpRouter: func(s *graySite) { s.filterPings(twoPingsASecond) }},
 }
 
 // addManagement adds an interface with a default route that leads to no client.

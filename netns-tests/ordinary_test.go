@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -76,7 +75,7 @@ func startOrdinarySite(t *testing.T, h ordinaryHost, lvs bool) *graySite {
 	testenv.NeedRoot(t)
 	s := newGraySite(newWorld(t), lvs, pair...)
 	s.host, s.alerts = h, s.hook("gw")
-	for _, host := range []string{"gw", "d1", "d2"} {
+	for _, host := range []string{"gw", "d1", "d2", "client"} {
 		if lvs {
 			s.privateEtc(host, "/etc/alternatives")
 			s.sh(host, "for p in /etc/alternatives/ip*tables*; do ln -sf /usr/sbin/xtables-legacy-multi $p; done")
@@ -96,19 +95,9 @@ func startOrdinarySite(t *testing.T, h ordinaryHost, lvs bool) *graySite {
 	return s
 }
 
-// keepFetching has the remote client ask for the page five times a second, until the test ends.
+// keepFetching has the remote client ask for the page five times a second, until stopFetching is called.
 func (s *graySite) keepFetching() {
-	ctx, cancel := context.WithCancel(s.ctx)
-	var requests sync.WaitGroup
-	s.Cleanup(func() {
-		cancel()
-		requests.Wait()
-	})
-	requests.Go(func() {
-		for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
-			requests.Go(func() { _ = s.fetchWithin(ctx, 3*time.Second) })
-		}
-	})
+	s.stopFetching = s.repeat(200*time.Millisecond, func(ctx context.Context) { _ = s.fetchWithin(ctx, 3*time.Second) })
 }
 
 // warnings returns the alerts so far that are more than information.
@@ -138,19 +127,12 @@ func (s *graySite) playChanges(changes []harmlessChange, lastWatch time.Duration
 func (s *graySite) playOrdinaryFault(f grayFault) {
 	s.Helper()
 	before, lossy := s.takeovers(), f.name == lossyPort.name
-	if needsPings := lossy || f.name == wrongMTU.name; needsPings && s.lvs && (s.host.hidesLink || s.host.limitsPings) {
-		f.limit = time.Minute // see docs/reference/known-issues.md
-	}
 	f.set(s, "d1", true)
 	began := time.Now()
 	s.eventually(10*time.Second, "the fault fails a client", func() string { return either(s.fetch() == nil, "it is served", "") })
 	s.Logf("%s: the client is served again after %v", f.name, s.servedWithin(f.limit, began))
 	s.owned(f.limit, "d2", vip, pair...)
-	named := f.named
-	if s.host.hidesLink && f.name == wrongMTU.name {
-		named = failedClients
-	}
-	s.comesToPrint(20*time.Second, "d2", "status", "VI_1: moved to d2 automatically", named, "!CRITICAL")
+	s.comesToPrint(20*time.Second, "d2", "status", "VI_1: moved to d2 automatically", f.named, "!CRITICAL")
 	s.staysServed(changeWatch)
 	if n := s.takeovers() - before; n != 1 && !lossy { // lost adverts cause takeovers of their own
 		s.Errorf("there were %d takeovers", n)
@@ -170,12 +152,14 @@ func TestRuleForRepliesOutlastsMove(t *testing.T) {
 	s.comesToPrint(10*time.Second, "d2", "status", "!path.finding")
 }
 
-// A backup follows the failing clients through its own firewall. If that refuses them too, the VIP stays.
+// A rule that all directors have moves nothing. It makes a crowd's alarm more precise.
 func TestSharedBlockMovesNothing(t *testing.T) {
 	t.Parallel()
 	s := startOrdinarySite(t, ordinaryHost{}, false)
 	before := s.takeovers()
-	onEach("", early+"-s 203.0.113.0/24 -j DROP").make(s)
+	s.visit(s.remote("203.0.113.11"))
+	s.turnsBad(s.remote("203.0.113.12"), "d2", early+"-s 203.0.113.0/24 -j DROP")
+	s.sh("d1", early+"-s 203.0.113.0/24 -j DROP")
 	s.comesToPrint(time.Minute, "d2", "status", "CRITICAL", `chain "PREROUTING" of iptables table "raw" refuses them`)
 	time.Sleep(changeWatch)
 	if n := s.takeovers() - before; n > 0 {
@@ -202,11 +186,9 @@ func TestTinyMTU(t *testing.T) {
 	s.owned(10*time.Second, "d2", vip, pair...)
 }
 
-// The clients give up after 3 s, which is longer than a routine window.
 func TestHungServerIsReplaced(t *testing.T) {
 	t.Parallel()
 	s := startOrdinarySite(t, ordinaryHost{}, false)
-	time.Sleep(8 * time.Second) // a new owner watches without a pause
 	defer hungServer.set(s, "d1", false)
 	s.playOrdinaryFault(hungServer)
 }
@@ -223,7 +205,8 @@ func TestFailedClientsAreCritical(t *testing.T) {
 	s.runPrinted("d2", "clusterctl failover VI_1 --to")
 	s.check(s.fetch())
 	s.prints("d2", "status", 0, "!CRITICAL")
-	s.prints("d2", "failover VI_1 --to d1 --yes", 1, "have not passed again", "!done after")
+	s.prints("d2", "failover VI_1 --to d1 --yes", 7, "refuses the owner's clients")
+	s.prints("d2", "failover VI_1 --to d1 --force --yes", 1, "have not passed again", "!done after")
 	s.prints("d2", "status", 0, "CRITICAL")
 	onlyPeers.set(s, "d1", false)
 	s.comesToPrint(5*time.Second, "d2", "status", "!CRITICAL")

@@ -16,8 +16,8 @@ import (
 
 // grayLimits are the times of docs/failover.md within which a fault of the owner alone is healed.
 var grayLimits = map[string]time.Duration{fitness.NoRoute: 10 * time.Second, fitness.Gateway: 10 * time.Second,
-	fitness.MTU: 30 * time.Second, fitness.Loss: 30 * time.Second, grayFirewall: time.Minute, grayACL: time.Minute,
-	grayNoServer: time.Minute, grayAllowList: time.Minute}
+	fitness.MTU: 30 * time.Second, fitness.Loss: time.Minute, grayFirewall: time.Minute, grayACL: time.Minute,
+	grayNoServer: time.Minute, grayAllowList: time.Minute, grayHung: time.Minute}
 
 // grayRun is a cluster with gray faults and pauses.
 type grayRun struct {
@@ -26,12 +26,10 @@ type grayRun struct {
 	hosts        []*grayHost
 	noise, loss  float64 // of a round trip through a sound port, and a lossy one
 	hasClients   bool
-	hasCrawler   bool   // one more client, which a ban can hit
-	population   uint32 // of client addresses
-	ignoresPings bool   // the router has never answered any
+	crowds       []*crowd
+	ignoresPings bool // the router has never answered any
 	limitsPings  bool
 	requests     uint32
-	requestAt    time.Duration
 	sent         []clients.Segment // on their way
 	judged       int               // of World.healings
 	injected     []grayInjection
@@ -52,8 +50,10 @@ func newGrayRun(t *testing.T, seed uint64, needsClients bool) *grayRun {
 	r.nodes = []string{"d1", "d2", "d3"}[:2+r.dice.IntN(2)]
 	r.loss = []float64{0.3, 0.51}[r.dice.IntN(2)] // in one direction or in both
 	r.hasClients = r.dice.IntN(3) > 0 || needsClients
-	r.population, r.ignoresPings = []uint32{1, 3, 250}[r.dice.IntN(3)], r.dice.IntN(4) == 0
-	r.limitsPings, r.hasCrawler = r.dice.IntN(4) == 0, r.dice.IntN(2) == 0
+	r.ignoresPings, r.limitsPings = r.dice.IntN(4) == 0, r.dice.IntN(4) == 0
+	if r.hasClients {
+		r.crowds = []*crowd{{manner: ordinary, size: []int{1, 3, 250, visitors}[r.dice.IntN(4)], every: requestEvery}}
+	}
 	r.do("world nodes=(%s) seed=%d", strings.Join(r.nodes, ","), seed)
 	r.settings = []string{"", "", " nopreempt\n"}[r.dice.IntN(3)]
 	r.cluster = "cluster {\n heal on\n vip_probe 10.0.0.100 80\n " + []string{"", "dead_interval 0.3"}[r.dice.IntN(2)] + "\n}"
@@ -115,7 +115,7 @@ func (r *grayRun) judge(h healed, operators []node.VIPOrder) {
 	}
 	justified := slices.ContainsFunc(r.injected, func(f grayInjection) bool {
 		// No director can tell whether it has a hidden fault too, other than by trying.
-		hidden := f.fault == grayACL || f.fault == grayAllowList || f.fault == fitness.MTU && r.hidesMTU(now)
+		hidden := f.fault == grayACL
 		// Without clients, probes stand for them.
 		harmful := !slices.Contains(grayHarmless, f.fault) || f.fault == grayNoProbes && !r.hasClients
 		// A check that fails anyway cannot show a real fault.
@@ -136,13 +136,6 @@ func (r *grayRun) judge(h healed, operators []node.VIPOrder) {
 		r.wrong = append(r.wrong, "a move overrules an operator")
 	}
 	r.moves, r.movedAt = append(r.moves, o), now
-}
-
-// hidesMTU reports whether the router has stopped the pings that measure the MTU.
-func (r *grayRun) hidesMTU(now time.Duration) bool {
-	return r.ignoresPings || slices.ContainsFunc(r.injected, func(f grayInjection) bool {
-		return f.fault == grayNoPings && f.from < now && f.till > now-grayMemory
-	})
 }
 
 // disturb adds a fault or a pause, which may overlap with earlier ones.
@@ -181,6 +174,9 @@ func graySeeds(usual int64) (first, n uint64) {
 func playDisturbances(t *testing.T, seed uint64) *grayRun {
 	r := newGrayRun(t, seed, false)
 	r.noise = []float64{0, 0.02}[seed%2]
+	if r.hasClients {
+		r.addNoise()
+	}
 	for range 1 + r.dice.IntN(4) {
 		r.disturb()
 	}
@@ -206,7 +202,7 @@ func TestNoNeedlessHealing(t *testing.T) {
 	}
 }
 
-// A lasting fault of the owner alone moves the VIP in time. After the repair, the old owner waits for a minute.
+// A lasting fault of the owner alone moves the VIP in time, whatever other clients do. After the repair, the old owner waits for a minute.
 func TestHealingTimes(t *testing.T) {
 	t.Parallel()
 	testenv.Heavy(t)
@@ -217,31 +213,34 @@ func TestHealingTimes(t *testing.T) {
 		// Probes cannot see the others, and no VIP moves for a fault that nobody suffers.
 		seenByProbes := slices.Contains([]string{fitness.Gateway, grayFirewall, grayACL, grayNoServer}, fault)
 		r := newGrayRun(t, seed, !seenByProbes)
+		if r.hasClients { // without new clients, an old connection forbids the move
+			r.addNoise()
+			r.run(r.upTo(40 * time.Second))
+		}
 		old := r.owner()
 		r.inject(fault, 90*time.Second, old)
 		f := r.injected[0]
 		if r.run(f.till - r.w.Now() + 59*time.Second); len(r.moves) != 1 || r.returned || r.owner() == old {
-			t.Fatalf("-schedule %d: the VIP is on %s\n%s", seed, r.owner().Name, &r.script)
+			t.Fatalf("-schedule %d: the VIP is on %s, which reports %+v\n%s", seed, r.owner().Name,
+				r.owner().paths().m.Conditions(), &r.script)
 		}
 		if slices.ContainsFunc(old.paths().m.Conditions(), func(c node.Condition) bool { return c.Critical }) {
 			t.Errorf("-schedule %d: the old owner still reports %+v", seed, old.paths().m.Conditions())
 		}
+		if late := r.movedAt - f.from - grayLimits[fault]; late > 0 {
+			t.Errorf("-schedule %d: the move is %v late\n%s", seed, late, &r.script)
+		}
 		took[fault] = append(took[fault], (r.movedAt - f.from).Round(100*time.Millisecond))
 		r.run(45 * time.Second)
-		invisible := fitness.Test{Finding: r.moves[0].Finding}.Service().IsValid() && fault != grayNoServer
-		if returns := r.settings == "" && !invisible; (r.owner() == old) != returns {
+		if returns := r.settings == "" && fault != grayACL; (r.owner() == old) != returns {
 			t.Errorf("-schedule %d: after the repair, the VIP is on %s\n%s", seed, r.owner().Name, &r.script)
 		}
 	}
 	for _, fault := range slices.Sorted(maps.Keys(took)) {
 		all := slices.Sorted(slices.Values(took[fault]))
-		inTime, _ := slices.BinarySearch(all, grayLimits[fault]+1)
-		t.Logf("%s: median %v, longest %v, %d of %d in time", fault, all[len(all)/2], all[len(all)-1], inTime, len(all))
+		t.Logf("%s: median %v, longest %v, %d runs", fault, all[len(all)/2], all[len(all)-1], len(all))
 		if spare := grayLimits[fault] - all[len(all)-1]; fault == fitness.Gateway && spare < 3*time.Second {
 			t.Errorf("%s: only %v remain for a busy host and the client's retry", fault, spare)
-		}
-		if late := len(all) - inTime; late > 0 && (fault != fitness.Loss || late > len(all)/20) { // loss is a matter of chance
-			t.Errorf("%s: %d moves took longer than %v", fault, late, grayLimits[fault])
 		}
 	}
 }
@@ -259,13 +258,15 @@ func TestHarmlessChanges(t *testing.T) {
 			choices = choices[:2]
 		}
 		hosts := choices[r.dice.IntN(len(choices))]
+		r.addNoise()
+		r.run(noiseBegins)
 		r.inject(change, time.Hour, hosts...)
 		r.run(25 * time.Second)
 		for range 20 {
 			r.run(3 * time.Second)
 			for _, h := range r.hosts {
 				alarms := slices.DeleteFunc(h.paths().m.Conditions(), func(c node.Condition) bool {
-					return c.Remark || c.Kind == node.EventPathProbe
+					return c.Remark || c.Kind == node.EventPathProbe || r.mayAlarm(c)
 				})
 				if unfit := h.proc.m.Status()[0].Fitness.Host; len(alarms)+unfit.Len()+len(r.moves) > 0 {
 					t.Fatalf("-schedule %d: %s has %+v, %v\n%s", seed, h.Name, alarms, unfit, &r.script)

@@ -33,8 +33,7 @@ type pathWorker struct {
 // and the host's firewall. A scenario has none of them.
 type surroundings interface {
 	observe(pathcheck.Observe) (o pathcheck.Observation, took time.Duration)
-	examine() pathcheck.Examined
-	refusals([]clients.Client) []pathcheck.Refusal
+	examine(pathcheck.Examine) pathcheck.Examined
 	// segments returns what further clients have sent to the director since an instant of the world.
 	segments(since time.Duration) []clients.Segment
 	// accepts reports whether a probe from another director passes.
@@ -159,9 +158,7 @@ func (p *pathWorker) act(a pathcheck.Action) {
 	case pathcheck.Watch:
 		p.watch(a)
 	case pathcheck.Examine:
-		p.post(messageDelay, p.examine())
-	case pathcheck.FindRefusals:
-		p.post(messageDelay, pathcheck.RefusalsFound{Asked: a.Clients, Refusals: p.refusals(a.Clients)})
+		p.post(messageDelay, p.examine(a))
 	case pathcheck.TestPorts:
 		p.testPorts(a)
 	case pathcheck.Answer:
@@ -198,18 +195,11 @@ func (d *daemon) message(to *daemon, f func()) {
 	to.whenRunning(delay, f)
 }
 
-func (p *pathWorker) examine() pathcheck.Examined {
+func (p *pathWorker) examine(a pathcheck.Examine) pathcheck.Examined {
 	if p.d.outside == nil {
 		return pathcheck.Examined{}
 	}
-	return p.d.outside.examine()
-}
-
-func (p *pathWorker) refusals(list []clients.Client) []pathcheck.Refusal {
-	if p.d.outside == nil {
-		return nil
-	}
-	return p.d.outside.refusals(list)
+	return p.d.outside.examine(a)
 }
 
 func (p *pathWorker) observe(a pathcheck.Observe) {
@@ -228,7 +218,7 @@ func (p *pathWorker) observe(a pathcheck.Observe) {
 
 func (p *pathWorker) testPorts(a pathcheck.TestPorts) {
 	const pings = 5
-	d, ev := p.d, pathcheck.PortsTested{ID: a.ID, Examined: p.examine(), Refusals: p.refusals(a.Failing.Clients)}
+	d, ev := p.d, pathcheck.PortsTested{ID: a.ID, Examined: p.examine(pathcheck.Examine{})}
 	for _, peer := range a.Peers {
 		o := d.w.at(peer.Gateway)
 		reached := o != nil && d.w.exchanges(d.k, o.k, wire.ClassICMP)
@@ -247,6 +237,9 @@ func (p *pathWorker) watch(a pathcheck.Watch) {
 	w := &clients.Window{Began: d.k.Mono()}
 	for segment := range d.k.Segments() {
 		w.Links = append(w.Links, d.k.OwnAddrs(segment)...)
+	}
+	for _, a := range w.Links {
+		w.Own = append(w.Own, netip.PrefixFrom(a.Addr(), a.Addr().BitLen()))
 	}
 	p.window = w
 	p.later(a.For, func() {

@@ -128,6 +128,8 @@ func (s *Status) findings(reports []Report) (all []finding) {
 				continue
 			case c.Case == fitness.ClientsConnect && !probesFail(reports, c.Subject): // there is nothing to dispute
 				continue
+			case c.Case == fitness.OtherCertificate: // it may be intended
+				continue
 			case c.Kind == node.EventServiceAddress: // see mergeHomeless
 				continue
 			case c.Kind == node.EventVRRPNoLease && c.Case != node.CaseUnfenced && s.unleased != nil: // see judgeOwner
@@ -140,11 +142,8 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			case outdated(c, r, names, reports), r.Status.SessionDown(c):
 				continue
 			}
-			if c.Kind == node.EventPathProbe && serving.Verdict(clientsOf(reports, c.Subject)) == fitness.Passed {
-				c.Critical, c.Remark = false, true
-				if c.Case != fitness.ClientsConnect {
-					c.Text, c.Todo = "test connections to this service have failed, but its clients are served", ""
-				}
+			if c.Kind == node.EventPathProbe {
+				c = weighProbe(c, clientsOf(reports, c.Subject))
 			}
 			f := finding{Condition: c, known: r.Member.Name == s.From, peer: name}
 			if name != "" && slices.Contains(elsewhere, c.Kind) {
@@ -170,6 +169,20 @@ func (s *Status) findings(reports []Report) (all []finding) {
 		}
 	}
 	return all
+}
+
+// weighProbe lets the owner's clients overrule a condition about failed probes.
+func weighProbe(c node.Condition, clients fitness.ClientState) node.Condition {
+	switch {
+	case c.Case == fitness.ClientsConnect:
+	case clients == fitness.ClientsServed:
+		c.Critical, c.Remark = false, true
+		c.Text, c.Todo = "test connections to this service have failed, but its clients are served", ""
+	case clients == fitness.ClientsInDoubt && c.Critical:
+		c.Critical = false
+		c.Text = "test connections to this service fail, and it is unknown whether new clients can connect"
+	}
+	return c
 }
 
 // addFinding adds a director's finding, or adds the director to one in the same words.

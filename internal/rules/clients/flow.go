@@ -23,37 +23,41 @@ const (
 	maxFlows              = 8192
 )
 
-// aspect is one thing that a client needs of a service.
-type aspect uint8
+// Need is one thing that a client needs of a service.
+type Need uint8
 
+// Values of Need.
 const (
-	connect aspect = iota
-	exchange
-	large
-	aspects
+	Connect Need = iota
+	Reply
+	Large // a reply of full size
+	// FirstTry is to get those without retransmissions. A group can lack it although its clients succeed.
+	FirstTry
+	needs = FirstTry // those that an outcome can have
 )
 
-// result is what a segment, or its absence, says about an aspect.
+// result is what a segment, or its absence, says about a need.
 type result uint8
 
 const (
 	succeeded  result = iota + 1
 	repeated          // the client has sent the same segment again
 	unanswered        // the client is known to wait for a segment
-	// abandoned is a request that the client has given up. Some protocols have no replies, so it counts only for
-	// a client that has had one.
+	// abandoned is a request that the client has given up. Some protocols have no replies, so only a client
+	// that has had one counts as known.
 	abandoned
 	// suspected is a failure that a healthy client can also show. It counts only for a client that has
-	// succeeded in that aspect on this host.
+	// succeeded in that need on this host.
 	suspected
 )
 
 type outcome struct {
-	at      time.Duration
-	client  netip.Addr
-	service netip.AddrPort
-	aspect  aspect
-	result  result
+	at       time.Duration
+	client   netip.Addr
+	service  netip.AddrPort
+	need     Need
+	result   result
+	openedAt time.Duration // of the connection, if it has had a reply and its SYN was seen
 }
 
 // reply is how much a client has received since its last request.
@@ -68,23 +72,15 @@ const (
 
 // flow is one connection.
 type flow struct {
-	opening   bool   // the handshake is incomplete
-	closed    bool   // by the client
-	fromStart bool   // its SYN was seen
-	next, ack uint32 // the highest numbers so far
+	opening   bool          // the handshake is incomplete
+	openedAt  time.Duration // 0 if its SYN was not seen
+	synData   uint32        // the length of the data in its SYN (TCP Fast Open, RFC 7413)
+	next, ack uint32        // the highest numbers so far
 	reply     reply
 	seenAt    time.Duration
 	sentAt    time.Duration // of the last SYN or data
 	// waits is the failure that follows if the connection makes no progress. Its result is 0 if none does.
 	waits outcome
-}
-
-// awaits returns the least that a client may still be waiting for.
-func (f *flow) awaits() (_ aspect, waits bool) {
-	if f.reply == noReply {
-		return exchange, !f.closed
-	}
-	return large, f.reply == smallReply && !f.closed
 }
 
 type flowKey struct{ client, service netip.AddrPort }
@@ -122,10 +118,10 @@ func (t *flows) expire(f *flow, now time.Duration) {
 	if f.waits.result != 0 && now-f.waits.at >= patience {
 		t.add(f.waits)
 		if f.waits.result == abandoned { // the missing reply may have been a large one, which small ones do not refute
-			t.add(outcome{f.waits.at, f.waits.client, f.waits.service, large, suspected})
+			t.add(outcome{f.waits.at, f.waits.client, f.waits.service, Large, suspected, 0})
 		}
 		// A client that misses a segment has nothing to retransmit, so its further silence is a second failure.
-		again := f.waits.aspect == large && f.waits.result == unanswered && f.waits.at <= f.seenAt
+		again := f.waits.need == Large && f.waits.result == unanswered && f.waits.at <= f.seenAt
 		f.waits.at += patience
 		if !again {
 			f.waits = outcome{}
@@ -133,8 +129,8 @@ func (t *flows) expire(f *flow, now time.Duration) {
 	}
 }
 
-func (s Segment) shows(a aspect, r result) outcome {
-	return outcome{s.At, s.Client.Addr(), s.Service, a, r}
+func (s Segment) shows(a Need, r result) outcome {
+	return outcome{s.At, s.Client.Addr(), s.Service, a, r, 0}
 }
 
 func (t *flows) add(o outcome) { t.outcomes = append(t.outcomes, o) }
@@ -151,19 +147,19 @@ func (t *flows) take(s Segment, incomplete bool) {
 		delete(t.table, key)
 	case f == nil && len(t.table) >= maxFlows:
 	case isSYN && f != nil && f.opening && f.next == s.Seq+1:
-		t.repeat(f, s, connect)
+		t.repeat(f, s, Connect)
 		f.seenAt = s.At
 	case isSYN:
-		t.table[key] = &flow{opening: true, fromStart: true, next: s.Seq + 1, seenAt: s.At, sentAt: s.At,
-			waits: s.shows(connect, unanswered)}
+		t.table[key] = &flow{opening: true, openedAt: s.At, next: s.Seq + 1, synData: uint32(s.Len), seenAt: s.At,
+			sentAt: s.At, waits: s.shows(Connect, unanswered)}
 	case s.Flags&ACK == 0:
 	case f == nil:
 		t.table[key] = &flow{next: end, ack: s.Ack, seenAt: s.At, sentAt: s.At}
-	case f.opening && s.Seq != f.next: // not of this connection
+	case f.opening && s.Seq-f.next > f.synData: // not of this connection
 	default:
 		t.acknowledge(f, s)
 		t.send(f, s)
-		f.seenAt, f.closed = s.At, f.closed || s.Flags&FIN != 0
+		f.seenAt = s.At
 	}
 }
 
@@ -172,13 +168,13 @@ func (t *flows) acknowledge(f *flow, s Segment) {
 	const serverFIN = 1
 	switch advance := int32(s.Ack - f.ack); {
 	case f.opening:
-		f.opening, f.ack, f.waits = false, s.Ack, outcome{}
-		t.add(s.shows(connect, succeeded))
+		f.opening, f.next, f.ack, f.waits = false, s.Seq, s.Ack, outcome{}
+		t.add(s.shows(Connect, succeeded))
 	case advance > 0:
 		f.ack, f.waits, f.reply = s.Ack, outcome{}, max(f.reply, smallReply)
-		t.add(s.shows(exchange, succeeded))
+		t.add(outcome{s.At, s.Client.Addr(), s.Service, Reply, succeeded, f.openedAt})
 		if advance >= fullSize {
-			t.add(s.shows(large, succeeded))
+			t.add(s.shows(Large, succeeded))
 		}
 		if advance >= fullSize || advance == serverFIN {
 			f.reply = wholeReply
@@ -186,16 +182,16 @@ func (t *flows) acknowledge(f *flow, s Segment) {
 	case s.Flags&FIN != 0 && s.At-f.seenAt >= givesUpAfter && f.waits.result == 0:
 		// A working server answers the FIN with its own, which cancels this.
 		switch {
-		case f.reply == noReply && f.fromStart:
-			f.waits = s.shows(exchange, abandoned)
+		case f.reply == noReply && f.openedAt != 0:
+			f.waits = s.shows(Reply, abandoned)
 		case f.reply == noReply:
-			f.waits = s.shows(exchange, suspected)
+			f.waits = s.shows(Reply, suspected)
 		case f.reply == smallReply:
-			f.waits = s.shows(large, suspected)
+			f.waits = s.shows(Large, suspected)
 		}
 	}
 	if s.Hole && f.waits.result == 0 {
-		f.waits = s.shows(large, unanswered)
+		f.waits = s.shows(Large, unanswered)
 	}
 }
 
@@ -208,16 +204,16 @@ func (t *flows) send(f *flow, s Segment) {
 	case int32(end-f.next) > 0:
 		f.next, f.sentAt, f.reply = end, s.At, noReply
 	default:
-		t.repeat(f, s, exchange)
+		t.repeat(f, s, Reply)
 	}
 }
 
-func (t *flows) repeat(f *flow, s Segment, a aspect) {
+func (t *flows) repeat(f *flow, s Segment, a Need) {
 	if s.At-f.sentAt < leastRTO {
 		return
 	}
 	r := repeated
-	if !f.fromStart { // it may belong to an earlier owner, which says nothing about this one
+	if f.openedAt == 0 { // it may belong to an earlier owner, which says nothing about this one
 		r = suspected
 	}
 	f.sentAt = s.At

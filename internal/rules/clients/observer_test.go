@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
@@ -8,6 +9,8 @@ import (
 )
 
 var service = netip.MustParseAddrPort("192.0.2.100:80")
+
+func declared(port netip.AddrPort) netip.AddrPort { return port }
 
 func routed(n int) netip.Addr { return netip.AddrFrom4([4]byte{203, 0, byte(n >> 8), byte(n)}) }
 
@@ -36,7 +39,10 @@ var (
 		{At: 900 * ms, Flags: ACK | PSH, Seq: 1, Ack: 1, Len: 80}}
 	oneLostSYN = []Segment{syn, {At: time.Second, Flags: SYN}, {At: 1010 * ms, Flags: ACK | PSH, Seq: 1, Ack: 1, Len: 80},
 		{At: 1020 * ms, Flags: ACK | FIN, Seq: 81, Ack: 3000}}
-	keepalives = append(slices.Clone(largePage[:2]), Segment{At: 20 * ms, Flags: ACK, Seq: 81, Ack: 3000},
+	fastOpen = []Segment{{Flags: SYN, Len: 80}, {At: 10 * ms, Flags: ACK, Seq: 81, Ack: 1}, largePage[2]}
+	// The server ignores the data of the SYN.
+	fastOpenRefused = []Segment{fastOpen[0], request, largePage[2]}
+	keepalives      = append(slices.Clone(largePage[:2]), Segment{At: 20 * ms, Flags: ACK, Seq: 81, Ack: 3000},
 		Segment{At: time.Second, Flags: ACK, Seq: 80, Ack: 3000, Len: 1},
 		Segment{At: 2 * time.Second, Flags: ACK, Seq: 80, Ack: 3000, Len: 1})
 )
@@ -68,11 +74,15 @@ func (s *site) run(seconds int, each func(*site)) {
 	for range seconds {
 		each(s)
 		slices.SortStableFunc(s.pending, func(a, b Segment) int { return int(a.At - b.At) })
-		w := Window{Began: s.now, Ended: s.now + time.Second, Links: append(s.bridges, netip.MustParsePrefix("192.0.2.0/24"))}
+		w := Window{Began: s.now, Ended: s.now + time.Second}
 		for len(s.pending) > 0 && s.pending[0].At < w.Ended {
 			w.Segments, s.pending = append(w.Segments, s.pending[0]), s.pending[1:]
 		}
-		s.Record(w)
+		if len(w.Segments) > 0 {
+			w.Links = append(s.bridges, netip.MustParsePrefix("192.0.2.0/24"))
+			w.Own = append(s.bridges, netip.PrefixFrom(onLink(1), 32))
+		}
+		s.Record(w, declared)
 		s.now = w.Ended
 	}
 }
@@ -98,62 +108,75 @@ func both(a, b func(*site)) func(*site) { return func(s *site) { a(s); b(s) } }
 
 func times(n int, c []Segment) [][]Segment { return slices.Repeat([][]Segment{c}, n) }
 
-func TestVerdicts(t *testing.T) {
-	local := func(c []Segment) func(*site) { return func(s *site) { s.connect(onLink(7), c) } }
-	refused := func(s *site) {
-		for k := range 5 {
-			s.connect(routed(50+k), blocked)
+// lasting describes the first failure that is more than a lost packet.
+func (s *site) lasting() string {
+	for _, f := range s.Failures(s.now) {
+		if !f.Young {
+			side := map[bool]string{true: "routed", false: "link"}[f.Routed]
+			return fmt.Sprint(side, " ", [...]string{"connect", "reply", "large", "first-try"}[f.Need], " ", f.Known)
 		}
+	}
+	return ""
+}
+
+func TestVerdicts(t *testing.T) {
+	from := func(a netip.Addr, c []Segment) func(*site) { return func(s *site) { s.connect(a, c) } }
+	local := func(c []Segment) func(*site) { return from(onLink(7), c) }
+	sparse := func(s *site) { // its failures show in windows without a segment
+		if s.now/time.Second%3 == 0 {
+			s.connect(onLink(7), []Segment{{At: 900 * ms, Flags: SYN}})
+		}
+	}
+	oldConnection := func(s *site) {
+		n := uint32(s.now / time.Second)
+		s.pending = append(s.pending, Segment{At: s.now, Client: netip.AddrPortFrom(routed(9), 0), Service: service,
+			Flags: ACK | PSH, Seq: n, Ack: n, Len: 1})
 	}
 	for _, c := range []struct {
 		name          string
 		before, after func(*site)
-		want          Extent
+		want          string
 	}{
-		{"served", each(largePage), each(largePage), 0},
-		{"gone", each(largePage), each(), 0},
-		{"blocked", each(largePage), each(blocked), Most},
-		{"refused, or too impatient to retransmit", each(largePage), each(loneSYN), Most},
-		{"requests without a reply", each(largePage), each(resent), Most},
-		{"a neighbour does not vouch", both(local(largePage), each(largePage)), both(local(largePage), each(blocked)), Most},
+		{"served", each(largePage), each(largePage), ""},
+		{"gone", each(largePage), each(), ""},
+		{"blocked", each(largePage), each(blocked), "routed connect 1"},
+		{"a blocked crowd", each(times(9, largePage)...), each(times(9, blocked)...), "routed connect 3"},
+		{"refused, or too impatient to retransmit", each(largePage), each(loneSYN), "routed connect 1"},
+		{"a rare client on the link", local(largePage), sparse, "link connect 1"},
+		{"Fast Open", each(largePage), each(fastOpen), ""},
+		{"Fast Open that the server refuses", each(largePage), each(fastOpenRefused), ""},
+		{"requests without a reply", each(largePage), each(resent), "routed reply 1"},
+		{"a neighbour does not vouch", both(local(largePage), each(largePage)), both(local(largePage), each(blocked)),
+			"routed connect 1"},
+		{"the host itself does not vouch", local(largePage), both(from(onLink(1), largePage), local(blocked)), "link connect 1"},
+		{"the host itself does not fail", from(onLink(1), largePage), from(onLink(1), blocked), ""},
+		{"an old connection does not vouch", each(largePage), both(oldConnection, each(blocked)), "routed connect 1"},
 		{"a bridge that claims their subnet", each(largePage), func(s *site) {
 			s.bridges = []netip.Prefix{netip.MustParsePrefix("203.0.0.0/16")}
 			each(blocked)(s)
-		}, Most},
-		{"small replies do not vouch", each(largePage), both(each(smallPage), each(withHole)), Most},
-		{"large replies that end in a timeout", each(largePage), each(givenUp), Most},
-		{"the same from a client that never had one", each(smallPage), each(givenUp), 0},
-		{"large replies of which nothing arrives", each(largePage), both(each(smallPage), each(noReplyAtAll)), Most},
-		{"requests that end in a timeout", each(smallPage), each(noReplyAtAll), Most},
-		{"a protocol without replies", each(noReplyAtAll), each(noReplyAtAll), 0},
-		{"a page that has shrunk", each(largePage), each(lingering), 0},
-		{"keepalives", each(largePage), each(keepalives), 0},
-		{"one client of three", each(times(3, largePage)...), each(blocked, largePage, largePage), Some},
-		{"a ban among many", each(times(30, largePage)...), each(append(times(29, largePage), blocked)...), 0},
-		{"every other connection", each(largePage), both(each(largePage), each(oneLostSYN)), Troubled},
-		{"four connections of five", each(largePage), func(s *site) {
-			for _, c := range append(times(4, blocked), largePage) {
-				s.connect(routed(1), c)
-			}
-		}, Some},
-		{"scanners", each(largePage), newcomers(20, scan), 0},
-		{"a monitor that only scans", each(largePage), each(scan), 0},
-		{"a SYN flood", newcomers(5, largePage), newcomers(1000, loneSYN), 0},
-		{"clients that were always refused", both(newcomers(5, largePage), refused), refused, 0},
-		{"a new refused client beside served ones", each(largePage), both(each(largePage), refused), 0},
-		{"refused clients alone", each(largePage), refused, Strangers},
-		{"a site that sees no client twice", newcomers(5, largePage), newcomers(5, blocked), Most},
-		{"the same in a flood", newcomers(5, largePage), both(newcomers(500, loneSYN), newcomers(5, blocked)), Most},
+		}, "routed connect 1"},
+		{"small replies do not vouch", each(largePage), both(each(smallPage), each(withHole)), "routed large 1"},
+		{"large replies that end in a timeout", each(largePage), each(givenUp), "routed large 1"},
+		{"the same from a client that never had one", each(smallPage), each(givenUp), ""},
+		{"large replies of which nothing arrives", each(largePage), both(each(smallPage), each(noReplyAtAll)), "routed large 1"},
+		{"requests that end in a timeout", each(smallPage), each(noReplyAtAll), "routed reply 1"},
+		{"a protocol without replies", each(lingering[:2]), each(lingering[:2]), ""},
+		{"a client that has never had a reply", each(), each(noReplyAtAll), "routed reply 0"},
+		{"a page that has shrunk", each(largePage), each(lingering), ""},
+		{"keepalives", each(largePage), each(keepalives), ""},
+		{"a ban among many", each(times(30, largePage)...), each(append(times(29, largePage), blocked)...), ""},
+		{"every other connection", each(largePage), both(each(largePage), each(oneLostSYN)), "routed first-try 0"},
+		{"scanners", each(largePage), newcomers(20, scan), ""},
+		{"a monitor that only scans", each(largePage), each(scan), ""},
+		{"a SYN flood beside served clients", each(largePage), both(each(largePage), newcomers(1000, loneSYN)), ""},
+		{"a site that sees no client twice", newcomers(5, largePage), newcomers(5, blocked), "routed connect 0"},
+		{"a flood does not hide a known client", each(largePage), both(newcomers(500, loneSYN), each(blocked)), "routed connect 1"},
 	} {
 		s := &site{now: time.Hour}
 		s.run(10, c.before)
 		s.run(12, c.after)
-		var got Extent
-		if list := s.Failures(s.now); len(list) > 0 {
-			got = list[0].Extent
-		}
-		if got != c.want {
-			t.Errorf("%s: extent %d, want %d", c.name, got, c.want)
+		if got := s.lasting(); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 		s.run(25, c.before)
 		if list := s.Failures(s.now); len(list) > 0 {
@@ -170,7 +193,7 @@ func TestIncompleteWindowProvesNoFailure(t *testing.T) {
 		began := s.now
 		s.now += time.Second
 		s.Record(Window{Began: began, Ended: s.now, Incomplete: true,
-			Segments: []Segment{{At: began, Client: netip.AddrPortFrom(routed(1), k), Service: service, Flags: SYN}}})
+			Segments: []Segment{{At: began, Client: netip.AddrPortFrom(routed(1), k), Service: service, Flags: SYN}}}, declared)
 	}
 	if list := s.Failures(s.now); len(list) > 0 {
 		t.Errorf("%+v", list)
@@ -187,15 +210,15 @@ func TestNewOwnerKnowsTheClients(t *testing.T) {
 		t.Errorf("an old connection counts: %+v", list)
 	}
 	next.run(5, each(blocked))
-	if list := next.Failures(next.now); len(list) != 1 || list[0].Extent != Most {
-		t.Errorf("%+v", list)
+	if got := next.lasting(); got != "routed connect 1" {
+		t.Errorf("got %q", got)
 	}
 }
 
 func TestTablesAreBounded(t *testing.T) {
 	s := &site{now: time.Hour}
 	s.run(30, both(newcomers(600, blocked), newcomers(400, keepalives)))
-	if len(s.flows.table) > maxFlows || len(s.served) > maxServed || len(s.strangers) > maxStrangers {
-		t.Errorf("%d flows, %d clients, %d strangers", len(s.flows.table), len(s.served), len(s.strangers))
+	if len(s.flows.table) > maxFlows || len(s.served) > maxServed {
+		t.Errorf("%d flows, %d clients", len(s.flows.table), len(s.served))
 	}
 }

@@ -38,10 +38,15 @@ type Window struct {
 	Segments     []Segment // in the order of arrival
 	// Incomplete says that segments were missed, so the absence of one proves nothing.
 	Incomplete bool
-	// Links are the host's own subnets. Other clients are behind a router.
-	Links []netip.Prefix
+	Networks   // zero if there is no segment
 }
 
-func (w *Window) isRouted(client netip.Addr) bool {
-	return !slices.ContainsFunc(w.Links, func(p netip.Prefix) bool { return p.Contains(client) })
+// Networks are the addresses around a host.
+type Networks struct {
+	Links []netip.Prefix // its subnets; other clients are behind a router
+	Own   []netip.Prefix // its addresses, and those of its containers; their requests say nothing about clients
+}
+
+func contains(list []netip.Prefix, a netip.Addr) bool {
+	return slices.ContainsFunc(list, func(p netip.Prefix) bool { return p.Contains(a) })
 }

@@ -112,16 +112,24 @@ func Fitter(a, b *Facts) bool {
 		(theirs.Verdict == Unfit || Judge(a, b).Verdict == Fit)
 }
 
+// hostFaults describes some names in Facts.Host.
+var hostFaults = map[string]string{
+	NoIPVS:      "has no IPVS in its kernel",
+	Clients:     "fails its clients",
+	Hung:        "has a program that does not accept connections",
+	Refusal:     "has a firewall that refuses the owner's clients",
+	AllowList:   "has a firewall that admits only some addresses to a service",
+	Certificate: "presents a certificate that has expired or is not valid yet",
+}
+
 // String is a phrase that follows the director's name: "has no real server for tcp 192.0.2.1:80".
 func (a Answer) String() string {
 	switch a.Reason {
 	case HostFault:
-		if a.Subject == NoIPVS {
-			return "has no IPVS in its kernel"
+		if phrase, known := hostFaults[a.Subject]; known {
+			return phrase
 		} else if OfLink(a.Subject) {
 			return "has a fault on the path to its gateway"
-		} else if a.Subject == Clients {
-			return "fails clients that used to be served"
 		}
 		return "would drop client traffic (doctor's check " + cmp.Or(a.Subject, "of the host") + " fails)"
 	case NoService:

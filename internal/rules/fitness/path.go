@@ -14,8 +14,19 @@ const (
 	MTU     = "mtu"
 )
 
-// Clients in Facts.Host says that clients that used to be served fail, and that no cause is known.
-const Clients = "clients"
+// Faults of one port, in Facts.Host.
+const (
+	// Clients says that an owner's clients fail, and that it has found a fault of their port. It is also the case of
+	// the condition that reports failing clients alone.
+	Clients     = "clients"
+	Hung        = "hung"        // the program does not accept connections
+	Refusal     = "refusal"     // the firewall refuses the owner's clients
+	AllowList   = "allow-list"  // the firewall admits only some addresses, and the owner's admits all
+	Certificate = "certificate" // it is not valid now, and the owner's is
+)
+
+// OtherCertificate is the case of the remark that directors present different certificates. Only doctor shows it.
+const OtherCertificate = "other-certificate"
 
 // OfLink reports whether a name in Facts.Host is one of those faults.
 func OfLink(name string) bool {
@@ -54,7 +65,7 @@ type ClientState string
 // Values of ClientState.
 const (
 	ClientsServed  ClientState = "served"
-	ClientsInDoubt ClientState = "doubtful" // some attempts fail, or all have begun to
+	ClientsInDoubt ClientState = "doubtful" // new ones have begun to fail, or only old connections are seen
 	ClientsFailing ClientState = "failing"
 )
 

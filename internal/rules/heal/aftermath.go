@@ -76,8 +76,7 @@ func (m *Machine) noteMove(u *unit, o node.VIPOrder) {
 // followMove is the old owner's part. It reports whether it has ended or replaced the override.
 func (m *Machine) followMove(u *unit, o node.VIPOrder) bool {
 	a, own := &u.moved, u.instances[0].Fitness
-	// Failed clients are no fault that this director could see ending.
-	impaired := slices.ContainsFunc(own.Host.List, func(name string) bool { return name != fitness.Clients })
+	impaired := own.Host.Len() > 0
 	if a.impaired && !impaired { // the finding has just ended, so the minute need not wait for the back-off
 		a.repair.dueAt, a.repair.pause = m.now, 0
 	}
@@ -101,34 +100,17 @@ func (m *Machine) followMove(u *unit, o node.VIPOrder) bool {
 		return p.Failures > 0 && u.instanceOf(p.Service.Addr()) != nil
 	})
 	owner, known := m.owner(u)
-	if !known || owner.Name != o.Node {
+	if !known || owner.Name != o.Node || a.helped || !m.isNoBetter(u, owner) {
 		return false
-	}
-	why := "clients failed on " + owner.Name + " too"
-	if !m.clientsFailAgain(u, owner) {
-		if a.helped || !m.isNoBetter(u, owner) {
-			return false
-		}
-		why = "test connections failed on " + owner.Name + " too"
 	}
 	if theirs := owner.status().Instance(u.name()).Fitness; own.Host.Len() > 0 && theirs.Host.Len() > 0 {
 		return false // the fault has reached both, and another move would not help either
 	}
-	orders, possible := m.plan(u, m.returning(owner, noBetter, why), true)
+	orders, possible := m.plan(u, m.returning(owner, noBetter, "test connections failed on "+owner.Name+" too"), true)
 	if possible {
 		m.orders, m.changed = orders, true
 	}
 	return possible
-}
-
-// clientsFailAgain reports whether the new owner's clients have failed from the start. Its probes may pass.
-func (m *Machine) clientsFailAgain(u *unit, owner Heard) bool {
-	const fromStart = 20 * time.Second
-	took := owner.instant(owner.status().Instance(u.name()).Since)
-	e := ownerEvidence(u, owner)
-	return e.seenAt != 0 && m.now-e.seenAt < evidenceLife && slices.ContainsFunc(owner.Conditions, func(c node.Condition) bool {
-		return c.Case == fitness.Clients && c.Subject == e.finding && owner.instant(c.Since) < took+fromStart
-	})
 }
 
 // isNoBetter reports whether the probes through the new owner fail: those that have caused the move or, after a
@@ -141,12 +123,13 @@ func (m *Machine) isNoBetter(u *unit, owner Heard) (down bool) {
 	}
 	for _, h := range witnesses {
 		for _, p := range h.Probes {
-			switch at := h.instant(p.Time); {
+			at, verdict := h.instant(p.Time), serving.Verdict(owner.clients(p.Service), p.Result)
+			switch {
 			case !u.moved.counts(u, p) || at < took:
-			case serving.Verdict(owner.clients(p.Service), p.Result) == fitness.Passed:
+			case verdict == fitness.Passed:
 				u.moved.helped = true
 				return false
-			case p.Result == fitness.Down && m.worked(u, p):
+			case p.Result == fitness.Down && verdict == fitness.Down && m.worked(u, p):
 				down = down || at >= took+u.settle() && m.now-at < evidenceLife
 			}
 		}

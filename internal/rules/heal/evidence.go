@@ -65,7 +65,7 @@ func ownerEvidence(u *unit, owner Heard) (e evidence) {
 				continue
 			}
 			next.finding = c.Subject
-			next.text = "clients of " + c.Subject + " failed while " + owner.Name + " was the owner"
+			next.text = "clients of " + c.Subject + " failed on " + owner.Name + ": " + c.Text
 			if next.seenAt < owner.instant(in.Since)+u.settle() {
 				next.seenAt = 0
 			}

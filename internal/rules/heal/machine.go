@@ -21,6 +21,8 @@ const (
 	alarmLife = 10 * time.Second
 	// reportLife is for how long another director's status counts, from the request. Its evidence expires sooner.
 	reportLife = 15 * time.Second
+	// undoneFor is how long after an operator's failover nothing is moved, so that the election can undo it first.
+	undoneFor = 10 * time.Second
 	// writeEvery leaves time for a write to come back from the store.
 	writeEvery = time.Second
 )
@@ -53,6 +55,7 @@ type unit struct {
 	contrast    selfTest              // for the owner's fault
 	confirmedAt time.Duration         // when the evidence and that test last became enough, or 0
 	lossUntil   time.Duration         // see awaitLossyOwner
+	freeAt      time.Duration         // see undoneFor
 	pause       pause
 	moved       aftermath
 	delivery    backoff
@@ -176,10 +179,14 @@ func (m *Machine) lookAt(u *unit) {
 		m.noteMove(u, order)
 	}
 	m.sharePause(u)
-	free := order.Node == "" || automatic // of an operator's failover
+	if order.Node != "" && !automatic {
+		u.freeAt = m.now + undoneFor
+	}
+	free := m.now >= u.freeAt
+	m.busy = m.busy || !free
 	switch {
 	case u.isIn(vrrp.Master) && u.heals():
-		m.raises = m.raises || (impaired || u.instances[0].Fitness.Suspect != "") && free
+		m.raises = m.raises || mayBeReplaced(u.instances[0].Fitness) && free
 		m.repairDelivery(u)
 	case u.isIn(vrrp.Backup):
 		replaced := automatic && order.Replaces == m.own.Name && !isReturn(order)
@@ -195,6 +202,11 @@ func (m *Machine) lookAt(u *unit) {
 	}
 	u.contrast.reset()
 	u.confirmedAt = 0
+}
+
+// mayBeReplaced reports whether an owner has or suspects a finding. A kernel without IPVS is none, and lasts.
+func mayBeReplaced(f *fitness.Facts) bool {
+	return f.Suspect != "" || slices.ContainsFunc(f.Host.List, func(name string) bool { return name != fitness.NoIPVS })
 }
 
 // orderFor returns the failover of a unit, or the zero value.

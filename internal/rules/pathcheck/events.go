@@ -63,19 +63,35 @@ type Examined struct {
 	Findings []Finding
 	// Deaf are the ports of vip_probe lines on which no program listens, and which no rule redirects.
 	Deaf []netip.AddrPort
+	// Waiting has the oldest connection in the accept queue of each of Examine.Local that has one.
+	Waiting []Waiting
+	// Restricted are those of Examine.Screened that the firewall closes to unknown addresses.
+	Restricted []netip.AddrPort
+	// Admissions has those of Examine.Clients that the firewall does not ban by their own address.
+	Admissions []Admission
+	// Certificates has those of Examine.TLS that accept connections.
+	Certificates []Certificate
 }
 
-// Refusal is a client whose packets or replies this host does not let pass.
-type Refusal struct {
+// Waiting is a connection that a program has not accepted yet.
+type Waiting struct {
+	Service netip.AddrPort
+	ID      uint64
+}
+
+// Admission says whether a client passes the firewall.
+type Admission struct {
 	clients.Client
-	Banned bool   // by a rule or route for its address alone
-	By     string // the firewall's chain, or ""
+	RefusedBy string // a chain, or ""
 }
 
-// RefusalsFound answers a FindRefusals.
-type RefusalsFound struct {
-	Asked    []clients.Client
-	Refusals []Refusal
+// Certificate is what a program on this host presents.
+type Certificate struct {
+	Service netip.AddrPort `json:"service"`
+	Digest  string         `json:"digest"` // "" if the handshake has failed
+	// From and Until limit its validity. They count from the end of the Examine.
+	From, Until time.Duration `json:"-"`
+	Expiry      string        `json:"-"` // Until as a date
 }
 
 // Asked has tests of package heal. An Answer with the same ID follows.
@@ -88,8 +104,7 @@ type Asked struct {
 type PortsTested struct {
 	ID int
 	Examined
-	Reached  []netip.Addr
-	Refusals []Refusal
+	Reached []netip.Addr
 }
 
 func (Tick) event()            {}
@@ -101,7 +116,6 @@ func (FirewallChanged) event() {}
 func (Observed) event()        {}
 func (Watched) event()         {}
 func (Examined) event()        {}
-func (RefusalsFound) event()   {}
 func (Asked) event()           {}
 func (PortsTested) event()     {}
 func (Result) event()          {}
@@ -120,15 +134,16 @@ type SendProbe struct {
 type Observe struct {
 	Plan
 	VIP    netip.Addr
-	Client netip.Addr // zero: any address that only a default route leads to
-	Dev    string     // of the known route, or ""
+	Client netip.Addr       // zero: any address that only a default route leads to
+	Others []clients.Client // to try if the route to Client does not carry
+	Dev    string           // of the known route, or ""
 	// Carries reports whether the gateway of a route is to be tested. Any goroutine may call it.
 	Carries func(Route) bool
 
 	began   time.Duration
 	epoch   int // see Machine.epoch
 	inquiry int // the ID of the Asked that it serves, or 0
-	target  target
+	target  clients.Client
 }
 
 // Watch captures the TCP headers towards some VIPs.
@@ -140,21 +155,26 @@ type Watch struct {
 }
 
 // Examine runs the host checks.
-type Examine struct{}
-
-// FindRefusals follows some clients through the host's firewall and routes.
-type FindRefusals struct {
-	Clients []clients.Client
+type Examine struct {
+	Local    []netip.AddrPort // ports of programs on the director
+	Screened []netip.AddrPort
+	Clients  []clients.Client
+	TLS      []TLSPort
 	// Dev returns the interface of a VIP. Any goroutine may call it.
 	Dev func(vip netip.Addr) string
+}
+
+// TLSPort is a port of a program on the director that speaks TLS.
+type TLSPort struct {
+	Service netip.AddrPort
+	Name    string // for SNI, or ""
 }
 
 // TestPorts runs the host checks as if vip_probe lines named some services, and pings some neighbours.
 type TestPorts struct {
 	ID       int
 	Services []netip.AddrPort
-	Peers    []Route      // each must answer every ping
-	Failing  FindRefusals // clients of the services that fail on the owner
+	Peers    []Route // each must answer every ping
 }
 
 // Answer has one verdict for each test of an Asked.
@@ -175,13 +195,12 @@ type Remember struct{ Memory }
 // Changed says that Conditions, Probes or AddFacts have a new result.
 type Changed struct{}
 
-func (SendProbe) action()    {}
-func (Observe) action()      {}
-func (Watch) action()        {}
-func (Examine) action()      {}
-func (FindRefusals) action() {}
-func (TestPorts) action()    {}
-func (Answer) action()       {}
-func (Publish) action()      {}
-func (Remember) action()     {}
-func (Changed) action()      {}
+func (SendProbe) action() {}
+func (Observe) action()   {}
+func (Watch) action()     {}
+func (Examine) action()   {}
+func (TestPorts) action() {}
+func (Answer) action()    {}
+func (Publish) action()   {}
+func (Remember) action()  {}
+func (Changed) action()   {}

@@ -37,15 +37,12 @@ func (g *Gateway) describe(fault string, theirs netip.Addr) (text, todo string) 
 			g.detour.Dev), addRoute + otherRoute
 	case fault == fitness.NoRoute:
 		return fmt.Sprintf("the default route via %v on %s is gone", via, dev), addRoute + otherRoute
-	case fault == fitness.Gateway && g.manner == untried:
+	case fault == fitness.Gateway && !g.answered:
 		return fmt.Sprintf("the gateway %v on %s cannot be resolved", via, dev),
 			"compare with the other directors: ip route show table all"
 	case fault == fitness.Gateway:
 		return fmt.Sprintf("the gateway %v on %s has stopped answering", via, dev),
 			fmt.Sprintf("check the switch port, the VLAN and the neighbour entry: ip neighbour show %v", via)
-	case fault == mutedGateway:
-		return fmt.Sprintf("the gateway %v on %s has stopped answering pings, but still answers ARP or neighbour "+
-			"discovery", via, dev), fmt.Sprintf("check the gateway's filters: ping -I %s %v", shellescape.Quote(dev), via)
 	case fault == fitness.Loss:
 		return fmt.Sprintf("many packets between %s and the gateway %v are lost", dev, via),
 			"check the cable, the network card and the switch port: ip -s link show " + shellescape.Quote(dev)

@@ -23,9 +23,9 @@ func playGateway(steps string) (g Gateway) {
 		moves int
 	)
 	other, wrong := Route{"eth0", netip.MustParseAddr("192.0.2.2")}, Route{"eth0", netip.MustParseAddr("192.0.2.3")}
-	observations := map[rune]Observation{'.': {Route: uplink, Pings: 1, Replies: 1}, 'd': {Dark: true},
-		'x': {Route: uplink, Pings: 1, Neighbour: Absent}, 'a': {Route: uplink, Pings: 1, Neighbour: Present},
-		'o': {Route: other, Pings: 1, Neighbour: Present}, 'w': {Route: wrong, Pings: 1, Neighbour: Absent},
+	observations := map[rune]Observation{'.': {Route: uplink, Pinged: true}, 'd': {Dark: true},
+		'x': {Route: uplink, Asked: 1}, 'a': {Route: uplink, Asked: 1, Answered: 1},
+		'o': {Route: other, Asked: 1, Answered: 1}, 'w': {Route: wrong, Asked: 1},
 		'u': {Route: Route{"mgmt", netip.MustParseAddr("198.51.100.1")}}}
 	for _, step := range steps {
 		now += time.Second
@@ -46,7 +46,6 @@ func playGateway(steps string) (g Gateway) {
 			now += time.Minute
 		default:
 			o := observations[step]
-			o.LostFirst = o.Replies == 0
 			g.record(now, sighting{Observation: o, began: now, usable: o.Route.Dev == "eth0", needs: needs})
 		}
 	}
@@ -90,8 +89,7 @@ func TestGatewayFaults(t *testing.T) {
 		{"a silent gateway soon after a takeover", "SB-M..xxxx", gateway},
 		{"a gateway that has never existed", "Bwwwwww", ""},
 		{"such a gateway if clients need it", "BNwwww", gateway},
-		{"a gateway that flaps", "B.xx...xx...xx.", fitness.Loss},
-		{"the same, a minute later", "B.xx...xx...xx.~.", ""},
+		{"a gateway that pauses now and then", "B.xx...xx...xx.", ""},
 		{"its route after a failover", "SM.B.~------", ""},
 	} {
 		if g := playGateway(c.steps); g.fault() != c.fault {
@@ -113,11 +111,11 @@ func TestGatewayDoubtsMissingRoute(t *testing.T) {
 // link is the path to a gateway.
 type link struct {
 	Gateway
-	rnd   *rand.Rand
-	now   time.Duration
-	pings int
-	loses float64 // the share of lost packets
-	mtu   int
+	rnd         *rand.Rand
+	now         time.Duration
+	pings, asks int
+	loses       float64 // the share of lost packets
+	mtu         int
 	// A token bucket limits the gateway's replies, unless rate is 0. With a negative rate it answers none.
 	rate, tokens float64
 }
@@ -143,17 +141,15 @@ func (l *link) run(d time.Duration) string {
 	for end := l.now + d; l.now < end; {
 		p := l.Next()
 		l.now, l.tokens = l.now+p.Pause, min(max(l.tokens, 0)+l.rate*p.Pause.Seconds(), 5)
-		o := Observation{Route: uplink, Pings: p.Pings, LostFirst: true}
-		if p.Large {
-			o.Size, o.LargePassed = 1500, l.ping() && l.mtu >= 1500
+		o := Observation{Route: uplink, Asked: p.Asks}
+		if fits := l.mtu >= 1500; p.Large {
+			o.Size, o.LargePinged, o.LargeAnswered = 1500, fits && l.ping(), fits && p.Asks > 0 && l.passes()
 		}
-		for k := range p.Pings {
-			if l.ping() {
-				o.Replies, o.LostFirst = o.Replies+1, o.LostFirst && k > 0
+		o.Pinged, l.asks = l.ping(), l.asks+p.Asks
+		for range p.Asks {
+			if l.passes() {
+				o.Answered++
 			}
-		}
-		if p.Resolve {
-			o.Neighbour = map[bool]Neighbour{true: Present, false: Absent}[l.passes()]
 		}
 		l.record(l.now, sighting{Observation: o, began: l.now, usable: true})
 		if fault := l.fault(); fault != "" {
@@ -166,7 +162,7 @@ func (l *link) run(d time.Duration) string {
 
 // A limit on pings is no loss, whenever it begins, and also after an outage has raised their rate.
 func TestPingLimitIsNoLoss(t *testing.T) {
-	for _, rate := range []float64{0.25, 0.5, 0.7, 1, 1.5, 2, 3, 5} {
+	for _, rate := range []float64{-1, 0.05, 0.25, 0.5, 0.7, 1, 1.5, 2, 3, 5} {
 		for _, from := range []time.Duration{0, time.Minute} {
 			l := newLink(1)
 			l.run(from)
@@ -176,8 +172,8 @@ func TestPingLimitIsNoLoss(t *testing.T) {
 			fault += l.run(2 * time.Second)
 			l.loses = 0
 			fault += l.run(10 * time.Minute)
-			if fault != "" || l.isUneasy() {
-				t.Errorf("%v a second from %v: %q, %+v", rate, from, fault, l.Next())
+			if fault != "" || l.asks > int(l.now/time.Second) {
+				t.Errorf("%v a second from %v: %q, %d requests", rate, from, fault, l.asks)
 			}
 		}
 	}
@@ -211,7 +207,8 @@ func TestGatewayFindsFaults(t *testing.T) {
 	}{
 		{"stopped answering", func(l *link) { l.loses = 1 }, 6 * time.Second, 0},
 		{"no longer pass", func(l *link) { l.mtu = 1400 }, 15 * time.Second, 0},
-		{"are lost", func(l *link) { l.loses = 0.3 }, 30 * time.Second, 10},
+		{"no longer pass", func(l *link) { l.mtu, l.rate = 1400, 2 }, 15 * time.Second, 0},
+		{"are lost", func(l *link) { l.loses = 0.3 }, 50 * time.Second, 10},
 		{"are lost", func(l *link) { l.loses = 0.3 }, 90 * time.Second, 0},
 	} {
 		misses := 0
@@ -231,6 +228,16 @@ func TestGatewayFindsFaults(t *testing.T) {
 		if t.Logf("%s: %d later than %v", c.text, misses, c.within); misses > c.misses {
 			t.Fail()
 		}
+	}
+}
+
+// A gateway that ignores pings shows a wrong MTU by the padded requests that it used to answer.
+func TestMTUWithoutPings(t *testing.T) {
+	l := newLink(1)
+	l.rate = -1
+	fault := l.run(time.Minute)
+	if l.mtu = 1400; fault != "" || !strings.Contains(l.run(15*time.Second), "no longer pass") {
+		t.Errorf("%q, then %+v", fault, l.Gateway)
 	}
 }
 

@@ -1,11 +1,13 @@
 package pathcheck
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
 
 	"quorate/internal/rules/clients"
+	"quorate/internal/rules/fitness"
 )
 
 const (
@@ -15,6 +17,8 @@ const (
 	// examineShare lengthens the pause to this multiple of a run's cost, up to examineAtLeast.
 	// Large firewalls and connection tables are expensive to read.
 	examineShare, examineAtLeast = 100, 5 * time.Minute
+	// confirmFor suspends that after a new finding, because an automatic failover waits for confirmations.
+	confirmFor = 30 * time.Second
 	// testShare spaces the runs for tests by this multiple. In between, the last result counts.
 	testShare   = 10
 	maxFindings = 10
@@ -30,13 +34,21 @@ const (
 // listenerSymptom names a port of Examined.Deaf.
 const listenerSymptom = "listener"
 
+// hungAfter is for how long a program must leave the same connection first in its accept queue.
+const hungAfter = 10 * time.Second
+
 // hostChecks schedules doctor's data-path checks, and keeps their last result.
 type hostChecks struct {
 	Examined
 	running      bool
 	began, dueAt time.Duration // began is of the last run
 	examinedAt   time.Duration // the start of the run that has given Examined
-	since        time.Duration // of the findings
+	troubledAt   time.Duration // since when each run has found something, or 0
+	waitingSince map[Waiting]time.Duration
+	certificates []certificate
+	reads        []TLSPort // by the last run
+	awaited      bool      // a planned move or another director waits for a run that has yet to begin
+	rereads      bool      // see recheck
 	// reportFrom keeps the findings of a host that is still booting out of the status. They count for its fitness at
 	// once, because it would preempt within seconds.
 	reportFrom time.Duration
@@ -57,6 +69,9 @@ func (h *hostChecks) configure(now time.Duration) {
 	}
 }
 
+// recheck brings the next run forward, and lets it read the certificates too.
+func (h *hostChecks) recheck() { h.hasten, h.rereads = true, true }
+
 func (m *Machine) startHostChecks() {
 	h := &m.host
 	if h.running || !m.site.examines() {
@@ -66,29 +81,44 @@ func (m *Machine) startHostChecks() {
 		h.hasten, h.hastenFrom, h.dueAt = false, m.now+max(examineAgain, examineShare*h.cost()), m.now
 		m.watch.glance()
 	}
-	if m.now >= h.dueAt {
+	if m.now >= h.dueAt || h.awaited {
 		m.examine()
 	}
 }
 
 func (m *Machine) examine() {
-	m.host.running, m.host.began = true, m.now
-	m.do(Examine{})
+	h, site := &m.host, m.site
+	h.reads = m.dueCertificates()
+	known := m.knownClients(func(c clients.Client) bool { return c.Service.Port() != 0 })
+	m.do(Examine{Local: site.local(), Screened: site.screened, Clients: known, TLS: h.reads,
+		Dev: func(a netip.Addr) string { return site.vips[a].dev }})
+	h.running, h.began, h.rereads, h.awaited = true, m.now, false, false
+}
+
+func (m *Machine) recordExamined(ev Examined) {
+	h := &m.host
+	h.record(m.now, ev)
+	m.recordCertificates(ev.Certificates)
+	pause, confirms := examineEvery, false
+	if len(m.hostSymptoms())+len(ev.Waiting) == 0 {
+		h.troubledAt = 0
+	} else {
+		h.troubledAt = cmp.Or(h.troubledAt, m.now)
+		pause, confirms = examineAgain, m.now-h.troubledAt < confirmFor
+	}
+	if !confirms {
+		pause = min(max(pause, examineShare*h.cost()), examineAtLeast)
+	}
+	h.dueAt = m.now + pause
 }
 
 func (h *hostChecks) record(now time.Duration, ev Examined) {
-	if len(h.Findings) == 0 {
-		h.since = h.began
-	}
 	h.Examined, h.examinedAt, h.running = ev, h.began, false
 	h.took = [...]time.Duration{h.took[1], h.took[2], now - h.began}
-	pause := examineEvery
-	if len(ev.Findings)+len(ev.Deaf) > 0 {
-		pause = examineAgain
-	}
-	h.dueAt = now + min(max(pause, examineShare*h.cost()), examineAtLeast)
-	if len(ev.Findings) > 0 && now-h.since < examineEvery { // an automatic failover waits for a confirmation
-		h.dueAt = now + examineAgain
+	was := h.waitingSince
+	h.waitingSince = map[Waiting]time.Duration{}
+	for _, w := range ev.Waiting {
+		h.waitingSince[w] = cmp.Or(was[w], h.began)
 	}
 }
 
@@ -117,11 +147,35 @@ func (m *Machine) hostSymptoms() (list []symptom) {
 		}
 		list = append(list, s)
 	}
+	return slices.Concat(list, m.listenerSymptoms(), m.flawSymptoms())
+}
+
+// serviceSymptom begins a symptom of the last run that concerns one service.
+func (m *Machine) serviceSymptom(name string, k kind, service netip.AddrPort) symptom {
+	return symptom{key: symptomKey{name, service.String()}, finding: name, kind: k, since: m.host.examinedAt,
+		last: m.host.examinedAt, scope: clients.Scope{VIPs: []netip.Addr{service.Addr()}, Service: service}}
+}
+
+func (m *Machine) listenerSymptoms() (list []symptom) {
+	h := &m.host
 	for _, t := range h.Deaf {
-		if _, balanced := m.balancer.WouldServe(t, 0); !balanced && !m.site.notifies { // a script may start the program
-			list = append(list, symptom{key: symptomKey{listenerSymptom, t.String()}, kind: noListener, since: h.examinedAt,
-				scope: clients.Scope{VIPs: []netip.Addr{t.Addr()}, Service: t}})
+		s := m.serviceSymptom(listenerSymptom, noListener, t)
+		s.text, s.todo = "no program listens on this port", "start the service's program"
+		settled := m.held[t.Addr()] && m.now >= m.routes[familyOf(t.Addr())].settleAt
+		if settled || !m.site.notifies { // a script may start the program
+			list = append(list, s)
 		}
 	}
-	return list
+	for _, w := range h.Waiting {
+		s := m.serviceSymptom(fitness.Hung, notAccepting, w.Service)
+		s.text = "the program on this port has stopped accepting connections"
+		s.since, s.todo = h.waitingSince[w], "restart the service's program"
+		if h.examinedAt-s.since >= hungAfter {
+			list = append(list, s)
+		}
+	}
+	return slices.DeleteFunc(list, func(s symptom) bool {
+		_, balanced := m.balancer.WouldServe(s.scope.Service, 0)
+		return balanced
+	})
 }

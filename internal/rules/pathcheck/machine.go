@@ -24,12 +24,10 @@ type Machine struct {
 	probeAt  time.Duration
 	routes   [2]routeWatch
 	host     hostChecks
-	refusals refusals
 	peers    peers
 
 	records   map[symptomKey]*record
 	symptoms  []symptom
-	failing   []clients.Failure // those that count, and that no symptom explains
 	inquiries []*inquiry
 
 	view    view
@@ -51,7 +49,7 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 	}
 	_, isTick := ev.(Tick)
 	picked := m.startProbes()
-	if !isTick || picked || len(m.symptoms)+len(m.failing) > 0 {
+	if !isTick || picked || len(m.symptoms)+len(m.watch.failures) > 0 {
 		m.judge()
 		m.answerInquiries()
 		m.updateView()
@@ -59,7 +57,6 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 	}
 	m.startObservations()
 	m.startHostChecks()
-	m.startRefusals()
 	m.startWatch()
 	m.publish()
 }
@@ -85,9 +82,7 @@ func (m *Machine) take(ev Event) {
 	case Watched:
 		m.recordWindow(ev.Window)
 	case Examined:
-		m.host.record(m.now, ev)
-	case RefusalsFound:
-		m.recordRefusals(ev)
+		m.recordExamined(ev)
 	case Asked:
 		m.inquire(ev)
 	case PortsTested:
@@ -121,12 +116,12 @@ func (m *Machine) configure(ev Configure) {
 	m.site = new(siteOf(ev.Config, ev.Member))
 	m.host.configure(m.now)
 	// Clients of a service that the file has dropped go on trying for a while.
-	kept := m.namedServices()
-	m.observer.Forget(func(service netip.AddrPort) bool { return !kept[service] })
+	m.watch.named = m.namedServices()
+	m.observer.Forget(func(service netip.AddrPort) bool { return m.judged(service) != service })
 	for _, n := range m.peers.current(m.now) { // a notice can precede the configuration that has its VIPs
 		m.learn(n.Served, func(c clients.Client) bool { return !was.hasVIP(c.Service.Addr()) })
 	}
-	m.watch.failures, m.watch.uneasy = nil, nil
+	m.watch.failures = nil
 	for f := range family(len(m.routes)) {
 		r := &m.routes[f]
 		if !m.site.watchesGateway(f) {
@@ -141,7 +136,7 @@ func (m *Machine) configure(ev Configure) {
 		m.observer = clients.Observer{}
 	}
 	if !m.site.examines() {
-		m.host.Examined = Examined{}
+		m.host.Examined, m.host.certificates, m.host.examinedAt, m.host.awaited = Examined{}, nil, 0, false
 	}
 }
 
@@ -168,13 +163,25 @@ func (m *Machine) hold(vips map[netip.Addr]bool) {
 // namedServices returns the TCP services that the file names, and that should work now.
 func (m *Machine) namedServices() map[netip.AddrPort]bool {
 	set := map[netip.AddrPort]bool{}
-	for _, t := range slices.Concat(m.site.named, m.site.checked) {
+	for _, t := range m.site.local() {
 		set[t] = true
 	}
 	for t := range m.balancer.Serving {
 		set[t] = true
 	}
 	return set
+}
+
+// judged implements the argument of clients.Observer.Record. If the file declares no TCP service of a VIP, successes
+// on any port still show that the host is reachable.
+func (m *Machine) judged(port netip.AddrPort) netip.AddrPort {
+	switch v, known := m.site.vips[port.Addr()]; {
+	case m.watch.named[port]:
+		return port
+	case known && !v.probed:
+		return netip.AddrPortFrom(port.Addr(), 0)
+	}
+	return netip.AddrPort{}
 }
 
 // startProbes begins a round, if one is due.

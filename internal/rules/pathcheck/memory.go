@@ -23,7 +23,7 @@ type GatewayMemory struct {
 	Gateway    netip.Addr `json:"gateway"`
 	Static     bool       `json:"static,omitempty"` // the route does not depend on the director's VIPs
 	Answers    bool       `json:"answers,omitempty"`
-	AnswersAll bool       `json:"answers_all,omitempty"` // it does not limit its replies
+	AnswersAll bool       `json:"answers_all,omitempty"` // written by release 0.11, and ignored
 	Size       int        `json:"size,omitempty"`        // of a large ping that passes
 	// Fault is reported again at once, so that an upgrade does not look like a repair.
 	Fault string        `json:"fault,omitempty"`
@@ -67,7 +67,10 @@ func (g *Gateway) memory() GatewayMemory {
 		return GatewayMemory{}
 	}
 	m := GatewayMemory{Dev: g.known.Dev, Gateway: g.known.Gateway, Static: g.origin == permanent,
-		Answers: g.manner == pinged, AnswersAll: g.loss.bursts(), Size: g.large.passed, Fault: g.fault()}
+		Answers: g.answered, Fault: g.fault()}
+	if !g.large.byARP {
+		m.Size = g.large.passed
+	}
 	if m.Fault != "" {
 		m.Since = g.since
 	}
@@ -79,25 +82,17 @@ func (g *Gateway) recall(m GatewayMemory) {
 		return
 	}
 	g.known, g.origin, g.large.passed, g.since = Route{m.Dev, m.Gateway}, withVIP, m.Size, m.Since
-	g.lacksMAC = true
 	if m.Static {
 		g.origin = permanent
 	}
-	if m.Answers {
-		g.manner, g.worked = pinged, true
-	}
-	if m.AnswersAll {
-		g.loss.method = bySamples
-	}
+	g.answered, g.worked = m.Answers, m.Answers
 	switch m.Fault {
 	case fitness.NoRoute, fitness.Gateway:
 		g.bad, g.outage, g.worked = confirmations, m.Fault, g.worked || m.Fault == fitness.Gateway
 	case fitness.MTU:
 		g.large.misses = largeMisses
 	case fitness.Loss:
-		if g.loss.bursts() { // otherwise no measurement would end it
-			g.loss.rounds, g.loss.high = []round{{lost: lossLow, first: 1}}, true
-		}
+		g.loss = loss{lossy: 1, rest: 2 * calmAfter, high: true}
 	}
 }
 

@@ -28,11 +28,20 @@ const (
 type notice struct {
 	Asks  int          `json:"asks,omitempty"`  // counts the questions of a process that has just started
 	Holds []netip.Addr `json:"holds,omitempty"` // the VIPs with probed services
-	// Served lets a new owner recognize clients that used to be served, and a backup look up the route to them.
-	Served  []clients.Client `json:"served,omitempty"`
-	Failing []clients.Client `json:"failing,omitempty"`
+	// Served lets a new owner recognize clients that used to be served, and a backup look up its route and its
+	// firewall's verdict for them.
+	Served []clients.Client `json:"served,omitempty"`
+	// Examined says that the sender has run its host checks, so that it lacks the flaws and refusals that it
+	// does not list.
+	Examined bool             `json:"examined,omitempty"`
+	Flaws    []string         `json:"flaws,omitempty"`
+	Refused  []clients.Client `json:"refused,omitempty"` // by its firewall
+	// Admits are those of the others' Refused that its firewall has admitted since it heard of them.
+	Admits       []clients.Client `json:"admits,omitempty"`
+	Certificates []Certificate    `json:"certificates,omitempty"`
 	// Gateways are those of its working routes, for the remedy of a director that lacks one.
 	Gateways [2]netip.Addr `json:"gateways"`
+	Sizes    [2]int        `json:"sizes"` // of the large pings that they answer
 	// Harmless has the symptoms with which this director serves its clients.
 	Harmless []string `json:"harmless,omitempty"`
 	// Suspects are the services whose probes fail or, from the owner, that a finding or a failure concerns.
@@ -44,7 +53,9 @@ type notice struct {
 func first[T any](list []T) []T { return list[:min(len(list), maxListed)] }
 
 func (n *notice) limit() {
-	n.Holds, n.Served, n.Failing = first(n.Holds), first(n.Served), first(n.Failing)
+	n.Examined = n.Examined && len(n.Flaws) <= maxListed && len(n.Refused) <= maxListed
+	n.Refused, n.Admits = first(n.Refused), first(n.Admits)
+	n.Holds, n.Served, n.Flaws, n.Certificates = first(n.Holds), first(n.Served), first(n.Flaws), first(n.Certificates)
 	n.Harmless, n.Suspects, n.Passed = first(n.Harmless), first(n.Suspects), first(n.Passed)
 }
 
@@ -58,6 +69,8 @@ type peers struct {
 	members  []string
 	heard    map[string]heardNotice
 	suspects map[netip.AddrPort]time.Duration // since when another director has suspected each service
+
+	refusedAt time.Duration // when one of them last listed a new refused client
 
 	sent          notice
 	sentAt, dueAt time.Duration
@@ -94,12 +107,9 @@ func (p *peers) gateway(now time.Duration, f family) (via netip.Addr) {
 	return via
 }
 
-// failing returns clients that fail on other directors.
-func (p *peers) failing(now time.Duration) (list []clients.Client) {
-	for _, n := range p.current(now) {
-		list = append(list, n.Failing...)
-	}
-	return list
+// refuse reports whether another director's firewall refuses a client.
+func (p *peers) refuse(c clients.Client) bool {
+	return slices.ContainsFunc(p.members, func(name string) bool { return slices.Contains(p.heard[name].Refused, c) })
 }
 
 func (p *peers) findHarmless(now time.Duration, key symptomKey) bool {
@@ -124,6 +134,12 @@ func (m *Machine) hear(ev Heard) {
 	p.heard[ev.Member] = heardNotice{n, m.now}
 	if n.Asks != 0 && n.Asks != was.Asks {
 		p.dueAt = m.now
+	}
+	if !slices.Equal(n.Flaws, was.Flaws) || !slices.Equal(n.Certificates, was.Certificates) {
+		m.host.recheck() // an administrator may be changing all hosts
+	}
+	if slices.ContainsFunc(n.Refused, func(c clients.Client) bool { return !slices.Contains(was.Refused, c) }) {
+		p.refusedAt, m.host.awaited = m.now, m.site.examines()
 	}
 	m.learn(n.Served, func(c clients.Client) bool { return !m.held[c.Service.Addr()] || !slices.Contains(was.Served, c) })
 	m.tracker.Outdate(func(t netip.AddrPort) bool {
@@ -162,7 +178,8 @@ func (m *Machine) updateSuspects() {
 
 func (m *Machine) publish() {
 	p := &m.peers
-	if !m.site.checks || len(p.members) == 0 || m.now < p.sentAt+noticePause {
+	answers := m.host.examinedAt >= p.sentAt && !m.host.running // a planned move may be waiting for the result
+	if !m.site.checks || len(p.members) == 0 || m.now < p.sentAt+noticePause && !answers {
 		return
 	}
 	if len(p.suspects) > 0 {
@@ -188,8 +205,8 @@ func (m *Machine) notice() (n notice) {
 	}
 	n.Served = p.sample
 	for k := range m.routes {
-		if g := &m.routes[k]; g.fault() == "" {
-			n.Gateways[k] = g.known.Gateway
+		if g := &m.routes[k]; g.fault() == "" && g.outage != fitness.NoRoute {
+			n.Gateways[k], n.Sizes[k] = g.known.Gateway, g.memory().Size
 		}
 	}
 	for _, a := range w.vips {
@@ -198,17 +215,28 @@ func (m *Machine) notice() (n notice) {
 		}
 	}
 	for _, f := range w.failures {
-		if f.Extent != clients.Troubled {
-			n.Failing = append(n.Failing, f.Client)
-		}
-		if f.Extent >= clients.Some {
+		if f.Known > 0 && !f.Young && f.Need == clients.Connect {
 			n.Suspects = append(n.Suspects, f.Service)
 		}
+	}
+	n.Examined = m.host.examinedAt != 0
+	for _, s := range m.flaws() {
+		n.Flaws = append(n.Flaws, s.key.String())
+	}
+	for _, a := range m.host.Admissions {
+		if a.RefusedBy != "" {
+			n.Refused = append(n.Refused, a.Client)
+		} else if m.host.examinedAt >= p.refusedAt && p.refuse(a.Client) {
+			n.Admits = append(n.Admits, a.Client)
+		}
+	}
+	for _, c := range m.host.certificates {
+		n.Certificates = append(n.Certificates, Certificate{Service: c.Service, Digest: c.Digest})
 	}
 	for _, s := range m.symptoms {
 		switch {
 		case !m.holdsAny(s.scope):
-		case s.standing == harmless:
+		case m.isNote(&s):
 			n.Harmless = append(n.Harmless, s.key.String())
 		case s.scope.Service.IsValid():
 			n.Suspects = append(n.Suspects, s.scope.Service)

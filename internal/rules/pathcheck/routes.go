@@ -8,29 +8,20 @@ import (
 	"quorate/internal/rules/fitness"
 )
 
-// mutedGateway names the symptom of a gateway that has stopped answering pings alone.
-const mutedGateway = "muted"
-
-// target is the client towards which a route is looked up.
-type target struct {
-	clients.Client // zero while none is known
-	fails          bool
-}
-
 // routeWatch schedules the observations of one Gateway.
 type routeWatch struct {
 	Gateway
 	looking bool
 	began   time.Duration // the last observation
-	target  target        // of the next observation
 	missing bool          // the last observation has found no route through a VIP's interface
-	looked  target        // of the last one that was recorded
+	// target is the client towards which the route is looked up. Without an address, it is any behind the router.
+	target clients.Client
+	looked clients.Client // the target of the last observation that was recorded
 }
 
 func (m *Machine) startObservations() {
 	for f := range family(len(m.routes)) {
 		r := &m.routes[f]
-		r.troubled = r.isWatched() && m.areTroubled(f)
 		plan := r.Next()
 		due := m.now >= r.began+plan.Pause*3/4 // a Tick may come slightly early
 		if due && !r.looking && m.site.watchesGateway(f) {
@@ -40,60 +31,51 @@ func (m *Machine) startObservations() {
 	}
 }
 
-// areTroubled reports whether clients of a family are served, but lose many attempts.
-func (m *Machine) areTroubled(f family) bool {
-	return slices.ContainsFunc(m.watch.failures, func(x clients.Failure) bool {
-		return (x.Extent == clients.Troubled || x.Extent == clients.Some) && familyOf(x.Service.Addr()) == f
-	})
-}
-
 func (m *Machine) observe(f family, plan Plan, inquiry int) {
 	r := &m.routes[f]
-	m.retarget(f)
+	others := m.retarget(f)
 	from := r.target.Service.Addr()
 	if !from.IsValid() {
 		from = slices.Concat(m.site.on(f, r.known.Dev), m.site.sorted[f])[0]
 	}
 	r.began = m.now
-	m.do(Observe{Plan: plan, VIP: from, Client: r.target.Addr, Dev: r.known.Dev, Carries: m.site.carries,
+	m.do(Observe{Plan: plan, VIP: from, Client: r.target.Addr, Others: others, Dev: r.known.Dev, Carries: m.site.carries,
 		began: m.now, epoch: m.epoch, inquiry: inquiry, target: r.target})
 }
 
-// retarget chooses a client that fails, or else one that is served. It keeps its choice for as long as it can,
-// because another client can have another gateway.
-func (m *Machine) retarget(f family) {
+// retarget chooses a client that has been served, so that no packet from outside can select a blackhole route. It keeps
+// its choice, because another client can have another gateway. While the route is missing, it returns the other known
+// clients too: a route that fails only some of them may be a ban.
+func (m *Machine) retarget(f family) (others []clients.Client) {
 	r := &m.routes[f]
 	fits := func(c clients.Client) bool {
-		return m.site.hasVIP(c.Service.Addr()) && c.Routed && c.Addr.IsValid() && familyOf(c.Addr) == f
+		return m.site.hasVIP(c.Service.Addr()) && c.Routed && familyOf(c.Service.Addr()) == f
 	}
-	if !fits(r.target.Client) {
-		r.target = target{}
+	keeps := fits(r.target) && r.target.Addr.IsValid()
+	lacksRoute := func(n notice) bool { return !n.Gateways[f].IsValid() }
+	if keeps && r.outage != fitness.NoRoute && !slices.ContainsFunc(m.peers.current(m.now), lacksRoute) {
+		return nil
 	}
-	inTrouble := r.bad > 0 && r.target.Addr.IsValid()
-	if failing, is := m.failingClient(fits); is && !inTrouble {
-		r.target = target{failing, true}
-	} else if !is && (!r.target.Addr.IsValid() || r.target.fails && r.bad == 0) {
-		served, _ := m.observer.RoutedClient(fits)
-		r.target = target{Client: served}
+	others = m.knownClients(fits)
+	keeps = keeps && (len(others) == 0 || slices.Contains(others, r.target)) // the directors must compare like with like
+	// A host that has never served such a client needs a default route if they arrive, and have no other.
+	at := slices.IndexFunc(m.watch.failures, func(x clients.Failure) bool {
+		return !x.Young && x.Addr.IsValid() && fits(x.Client)
+	})
+	switch {
+	case keeps:
+	case len(others) > 0:
+		r.target = others[0]
+	case at >= 0:
+		r.target, others = m.watch.failures[at].Group(), []clients.Client{m.watch.failures[at].Client}
+	default:
+		r.target = clients.Client{}
 	}
-}
-
-// failingClient returns one that fails here, or on the owner.
-func (m *Machine) failingClient(fits func(clients.Client) bool) (_ clients.Client, found bool) {
-	var list []clients.Client
-	for _, f := range m.watch.failures {
-		list = append(list, f.Client)
-	}
-	list = append(list, m.peers.failing(m.now)...)
-	at := slices.IndexFunc(list, fits)
-	if at < 0 {
-		return clients.Client{}, false
-	}
-	return list[at], true
+	return others
 }
 
 // needs returns the interface of a target's VIP, if this host would fail it without a route.
-func (m *Machine) needs(r *routeWatch, t target) string {
+func (m *Machine) needs(r *routeWatch, t clients.Client) string {
 	v, held := m.site.vips[t.Service.Addr()], m.held[t.Service.Addr()]
 	scriptMayAdd := m.site.scripted && (!held || m.now < r.settleAt)
 	if v.bypassed || scriptMayAdd {
@@ -115,15 +97,22 @@ func (m *Machine) recordObservation(ev Observed) {
 	if o == nil {
 		return
 	}
-	route, mac, faulty := r.known, r.mac, r.fault() != ""
+	route, faulty := r.known, r.fault() != ""
 	r.record(m.now, sighting{Observation: *o, began: asked.began, usable: m.site.carries(o.Route),
-		newClient: asked.target.Client != r.looked.Client && !asked.target.fails, needs: m.needs(r, asked.target)})
+		newClient: asked.target != r.looked && r.bad == 0, needs: m.needs(r, asked.target)})
 	r.looked, r.missing = asked.target, !m.site.carries(o.Route) && !o.Dark
+	if o.Other.Addr.IsValid() {
+		r.target, r.looked = o.Other, o.Other
+	}
+	for _, n := range m.peers.current(m.now) { // a host may have had a wrong MTU since it booted
+		if r.large.passed == 0 && n.Gateways[f] == r.known.Gateway {
+			r.large.passed = n.Sizes[f]
+		}
+	}
 	if faulty && r.fault() == "" {
 		m.tracker.DiscardFailures()
 	}
-	changed := route != r.known || mac != r.mac
-	if changed || r.isUneasy() && r.bad < confirmations+followUps {
+	if route != r.known || r.isUneasy() && r.bad < confirmations+followUps {
 		m.watch.prompt(m.now)
 	}
 }
@@ -137,29 +126,23 @@ func (m *Machine) routeSymptoms() (list []symptom) {
 	for f := range family(len(m.routes)) {
 		g := &m.routes[f].Gateway
 		fault := g.fault()
-		switch {
-		case fault != "":
-		case g.suspect() == fitness.Loss && m.areTroubled(f): // the clients confirm it
-			fault = fitness.Loss
-		case g.manner == muted && g.bad == 0:
-			fault = mutedGateway
-		default:
+		alone := m.peers.gateway(m.now, f).IsValid()
+		if fault == "" || g.overruled && fault == fitness.NoRoute && !alone { // a ban, which all directors have
 			continue
 		}
 		s := symptom{key: routeKey(f, fault), finding: fault, since: g.since, last: g.last,
 			scope: clients.Scope{VIPs: m.site.on(f, g.known.Dev)}}
+		s.common = !g.known.Gateway.IsValid() && !alone
 		s.text, s.todo = g.describe(fault, m.peers.gateway(m.now, f))
 		switch fault {
 		case fitness.NoRoute:
-			s.kind, s.scope.Traffic = dropsReplies, clients.Routed
+			s.kind, s.scope.Side = dropsReplies, clients.Routed
 		case fitness.Gateway:
-			s.kind, s.scope.Traffic = hidesClients, clients.Routed
-		case mutedGateway:
-			s.kind, s.scope.Traffic, s.finding = mayHideClients, clients.Routed, fitness.Gateway
+			s.kind, s.scope.Side = hidesClients, clients.Routed
 		case fitness.Loss:
 			s.kind = dropsSome
 		case fitness.MTU:
-			s.kind, s.scope.Traffic = dropsLarge, clients.Large
+			s.kind = dropsLarge
 		}
 		list = append(list, s)
 	}

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"quorate/internal/rules/clients"
 	"quorate/internal/rules/fitness"
 )
 
@@ -18,6 +17,10 @@ type inquiry struct {
 	ports        PortsTested
 }
 
+// isOfHost reports whether a test is the zero one, which runs the host checks before a planned move. The answer is Unfit
+// if the facts of any instance then have a fault of the host.
+func isOfHost(t fitness.Test) bool { return t.Finding == "" }
+
 // inquire looks at the host and its gateways at once.
 func (m *Machine) inquire(ev Asked) {
 	q, h := &inquiry{Asked: ev, site: m.site}, &m.host
@@ -26,14 +29,16 @@ func (m *Machine) inquire(ev Asked) {
 		return
 	}
 	m.inquiries = append(m.inquiries, q)
+	forMove := slices.ContainsFunc(ev.Tests, isOfHost)
+	h.awaited = h.awaited || forMove && m.site.examines()
+	h.rereads = h.rereads || forMove
 	if m.site.examines() && !h.running && m.now >= h.began+testShare*h.cost() {
 		m.examine()
 	}
-	forMTU := slices.ContainsFunc(ev.Tests, func(t fitness.Test) bool { return t.Finding == fitness.MTU })
 	for f := range family(len(m.routes)) {
-		if m.site.watchesGateway(f) {
+		if m.site.watchesGateway(f) && !forMove {
 			q.open++
-			m.observe(f, m.routes[f].testPlan(forMTU), ev.ID)
+			m.observe(f, Plan{Asks: sample, Large: true}, ev.ID)
 		}
 	}
 	ports := TestPorts{ID: ev.ID}
@@ -49,9 +54,6 @@ func (m *Machine) inquire(ev Asked) {
 		}
 	}
 	if len(ports.Services) > 0 {
-		ports.Failing = m.site.findRefusals(slices.DeleteFunc(m.peers.failing(m.now), func(c clients.Client) bool {
-			return !c.Addr.IsValid() || !slices.Contains(ports.Services, c.Service)
-		}))
 		q.open++
 		m.do(ports)
 	}
@@ -79,7 +81,7 @@ func (m *Machine) recordPorts(ev PortsTested) {
 
 func (m *Machine) answerInquiries() {
 	m.inquiries = slices.DeleteFunc(m.inquiries, func(q *inquiry) bool {
-		if q.open > 0 || m.host.running {
+		if q.open > 0 || m.host.running || m.host.awaited {
 			return false
 		}
 		a := Answer{ID: q.ID}
@@ -94,8 +96,11 @@ func (m *Machine) answerInquiries() {
 // test says whether this host lacks the fault that a test names, and any other that would fail its clients.
 func (m *Machine) test(q *inquiry, t fitness.Test) fitness.Verdict {
 	if t.Clients {
-		served := m.clientState(t.Service()) == fitness.ClientsServed
+		served := m.isRecent(m.watch.served[t.Service()].Any) && m.clientState(t.Service()) != fitness.ClientsFailing
 		return map[bool]fitness.Verdict{true: fitness.Fit, false: fitness.Unknown}[served]
+	}
+	if isOfHost(t) {
+		return m.view.hostVerdict()
 	}
 	concerns := func(vips []netip.Addr) bool {
 		isTested := func(a netip.Addr) bool { return slices.Contains(t.Instances, m.site.vips[a].instance) }
@@ -103,7 +108,7 @@ func (m *Machine) test(q *inquiry, t fitness.Test) fitness.Verdict {
 	}
 	for _, s := range m.symptoms {
 		ofHost := s.kind != ofServer && s.kind != noListener
-		if ofHost && concerns(s.scope.VIPs) && (!s.isNote() || s.finding == t.Finding) {
+		if ofHost && concerns(s.scope.VIPs) && (!m.isNote(&s) || s.finding == t.Finding) {
 			return fitness.Unfit
 		}
 	}
@@ -135,7 +140,8 @@ func (m *Machine) test(q *inquiry, t fitness.Test) fitness.Verdict {
 
 // testService says whether this host could serve a port.
 func (m *Machine) testService(q *inquiry, service netip.AddrPort) fitness.Verdict {
-	if slices.ContainsFunc(q.ports.Refusals, func(r Refusal) bool { return r.Service == service }) {
+	refuses := slices.ContainsFunc(m.refusals(anyClient), func(s symptom) bool { return s.scope.Service == service })
+	if refuses && !m.host.admitsAny(service) {
 		return fitness.Unfit
 	}
 	since := max(m.tracker.FailsSince(service), m.peers.suspects[service])

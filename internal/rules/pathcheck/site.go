@@ -32,8 +32,11 @@ type site struct {
 	sorted  [2][]netip.Addr
 	named   []netip.AddrPort // by vip_probe
 	checked []netip.AddrPort // see config.Config.CheckedPorts
-	checks  bool             // path_checks
-	member  bool             // of a cluster
+	// screened are the first TCP services in the file, which are the same on all directors.
+	screened []netip.AddrPort
+	tls      []TLSPort
+	checks   bool // path_checks
+	member   bool // of a cluster
 	// hasPorts says that the file names ports of the VIPs, which the host checks need.
 	hasPorts bool
 	// notifies says that a takeover runs a program of the user's. scripted also covers virtual_routes.
@@ -41,20 +44,23 @@ type site struct {
 }
 
 func siteOf(c *config.Config, member bool) site {
-	s := site{vips: map[netip.Addr]vip{}, checked: c.CheckedPorts(), checks: c.Cluster.ChecksPath(), member: member,
-		hasPorts: len(c.VirtualServers)+len(c.Cluster.Probes) > 0}
+	s := site{vips: map[netip.Addr]vip{}, checked: c.CheckedPorts(), checks: c.Cluster.ChecksPath(), member: member}
 	for _, p := range c.Cluster.Probes {
 		s.named = append(s.named, p.V)
 	}
+	s.hasPorts, s.screened, s.tls = len(c.VirtualServers)+len(s.local()) > 0, s.local(), tlsPorts(c, s.local())
 	probed, replies, balanced := map[netip.Addr]bool{}, map[netip.Addr]bool{}, map[netip.Addr]bool{}
-	for _, t := range slices.Concat(s.named, s.checked) {
+	for _, t := range s.local() {
 		probed[t.Addr()], replies[t.Addr()] = true, true
 	}
 	for _, v := range c.VirtualServers {
 		a, isNAT := v.Addr.V, func(r *config.RealServer) bool { return r.LBKind.V == "NAT" }
 		balanced[a], replies[a] = true, replies[a] || slices.ContainsFunc(v.RealServers, isNAT)
-		probed[a] = probed[a] || v.Protocol.V == "TCP" && v.Port.V != 0
+		if v.Protocol.V == "TCP" && v.Port.V != 0 && a.IsValid() {
+			probed[a], s.screened = true, append(s.screened, netip.AddrPortFrom(a, uint16(v.Port.V)))
+		}
 	}
+	s.screened = slices.Clone(s.screened[:min(len(s.screened), maxScreened)])
 	for _, in := range c.Instances {
 		s.notifies = s.notifies || c.NotifiesMaster(in)
 		s.scripted = s.scripted || s.notifies || len(in.VirtualRoutes) > 0
@@ -68,6 +74,9 @@ func siteOf(c *config.Config, member bool) site {
 	}
 	return s
 }
+
+// local returns the ports of programs on the directors.
+func (s *site) local() []netip.AddrPort { return slices.Concat(s.named, s.checked) }
 
 func (s *site) hasVIP(a netip.Addr) bool {
 	_, is := s.vips[a]

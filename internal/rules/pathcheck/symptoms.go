@@ -1,20 +1,24 @@
 package pathcheck
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
 	"time"
 
 	"quorate/internal/rules/clients"
+	"quorate/internal/rules/fitness"
 )
 
 const (
-	// unexplainedFor is how long clients must fail if no cause is known. Reloads of a service or a firewall, and
-	// the failover of a router, are over sooner.
-	unexplainedFor = 10 * time.Second
-	// A symptom that has been harmless for harmlessFor is not blamed for a later failure.
+	// lasting is how long clients must fail for an alarm, and for a symptom of one port to be proven. Restarts of a
+	// service or a firewall, and the failover of a router, are over sooner.
+	lasting = 10 * time.Second
+	// A symptom that had been harmless for harmlessFor when a service began to fail is not the cause.
 	harmlessFor = 5 * time.Second
+	// Clients that stay away for goneAfter since a symptom began may be its victims.
+	goneAfter = 4 * time.Second
 	// Clients on the link can refute a fault of the route once none behind it has been served for routedLife.
 	routedLife = 10 * time.Minute
 )
@@ -23,16 +27,24 @@ const (
 type kind uint8
 
 const (
-	dropsReplies   kind = iota + 1 // clients still arrive, so their failure can be seen
-	dropsService                   // the same for one service, whose probes can refute it too
-	dropsLarge                     // a client that waits for a large reply may send nothing
-	dropsSome                      // single successes refute nothing
-	hidesClients                   // clients do not arrive, so their absence refutes nothing
-	mayHideClients                 // it is a note, unless clients fail or vanish with it
-	dropsUnseen                    // it concerns UDP or SCTP, which the observer does not follow
-	noListener                     // it counts for fitness alone
-	ofServer                       // it is no fault of this host
+	dropsReplies kind = iota + 1 // clients still arrive, so their failure can be seen
+	dropsService                 // the same for one service, whose probes can refute it too
+	dropsLarge                   // a client that waits for a large reply may send nothing
+	dropsSome                    // single successes refute nothing
+	hidesClients                 // clients do not arrive, so their absence refutes nothing
+	dropsUnseen                  // it concerns UDP or SCTP, which the observer does not follow
+	ofServer                     // it is no fault of this host
+	noListener
+	notAccepting   // the connections that wait are failing clients
+	refusesClients // the firewall refuses known clients, and may admit the probes
+	barsMove       // a backup has it and the owner does not; it says nothing about an owner
 )
+
+// isOfPort reports whether a backup must test the symptom's port before it takes over.
+func (k kind) isOfPort() bool { return k >= noListener }
+
+// sparesSome reports whether some clients can succeed although the symptom fails others.
+func (k kind) sparesSome() bool { return k == dropsLarge || k == dropsSome }
 
 // standing is what a symptom is known to do to clients.
 type standing uint8
@@ -49,12 +61,13 @@ type symptomKey struct{ name, about string }
 
 func (k symptomKey) String() string { return k.name + " " + k.about }
 
-// symptom is a fault that a stand-in for clients has found.
+// symptom is a fault that a director has found by its own means.
 type symptom struct {
 	key         symptomKey
-	finding     string // its name in fitness.Facts.Host
+	finding     string // see name
 	kind        kind
 	scope       clients.Scope // the clients that it would fail
+	common      bool          // all directors have always had it, so it says nothing about their fitness
 	text, todo  string
 	since, last time.Duration
 
@@ -63,9 +76,18 @@ type symptom struct {
 	provenAt time.Duration     // when it was last known to fail clients, or 0
 }
 
+// name returns the symptom's name in fitness.Facts.Host and in its condition.
+func (s *symptom) name() string {
+	if s.kind.isOfPort() && s.standing == harmful {
+		return fitness.Clients
+	}
+	return s.finding
+}
+
 // record is what is remembered of a symptom while it lasts.
 type record struct {
 	since, harmlessAt, provenAt time.Duration
+	refuted                     bool // see isRefuted
 }
 
 func (m *Machine) isHarmless(key symptomKey) bool {
@@ -80,10 +102,10 @@ func (m *Machine) holdsAny(s clients.Scope) bool {
 	return slices.ContainsFunc(s.VIPs, func(a netip.Addr) bool { return m.held[a] })
 }
 
-// judge gives each symptom its standing, and finds the failures that count without one.
+// judge gives each symptom its standing.
 func (m *Machine) judge() {
 	was := m.symptoms
-	m.symptoms, m.failing = slices.Concat(m.routeSymptoms(), m.hostSymptoms()), nil
+	m.symptoms = slices.Concat(m.routeSymptoms(), m.hostSymptoms())
 	isOver := func(key symptomKey) bool {
 		return !slices.ContainsFunc(m.symptoms, func(s symptom) bool { return s.key == key })
 	}
@@ -91,37 +113,37 @@ func (m *Machine) judge() {
 	repaired := func(s symptom) bool { return s.standing == harmful && s.kind != dropsSome && isOver(s.key) }
 	if slices.ContainsFunc(was, repaired) {
 		m.observer.ForgetFailures() // the clients may have given up, and then nothing else would end them
-		m.watch.failures, m.watch.uneasy = nil, nil
+		m.watch.failures = nil
 		m.watch.prompt(m.now)
 	}
 	maps.DeleteFunc(m.records, func(key symptomKey, _ *record) bool { return isOver(key) })
 	for k := range m.symptoms {
 		m.judgeSymptom(&m.symptoms[k])
 	}
+}
+
+// isAlarm reports whether a failure is that of a crowd, which needs no second witness to be reported as critical.
+func isAlarm(f clients.Failure) bool {
+	return f.Need == clients.Connect && f.Known >= clients.Crowd && f.KnownLast-f.KnownSince >= lasting
+}
+
+// unexplained returns the lasting failures of known clients that no symptom explains. Alarms come first.
+func (m *Machine) unexplained() []clients.Failure {
+	var alarms, notes []clients.Failure
 	for _, f := range m.watch.failures {
-		explains := func(s symptom) bool { return slices.Contains(s.failures, f) }
-		lasts := f.Extent >= clients.Some && f.Last-f.Since >= unexplainedFor
-		if lasts && m.matters(f) && !slices.ContainsFunc(m.symptoms, explains) {
-			m.failing = append(m.failing, f)
+		explains := func(s symptom) bool { return s.standing == harmful && s.scope.Has(f.Client) }
+		switch {
+		case f.KnownLast-f.KnownSince < lasting || slices.ContainsFunc(m.symptoms, explains):
+		case isAlarm(f):
+			alarms = append(alarms, f)
+		default:
+			notes = append(notes, f)
 		}
 	}
+	return append(alarms, notes...)
 }
 
-// matters reports whether a failure is one of the VIP's purpose. If the file names no TCP service of the VIP,
-// every port may be, but not while another one works.
-func (m *Machine) matters(f clients.Failure) bool {
-	vip := f.Service.Addr()
-	if m.site.vips[vip].probed || m.watch.named[f.Service] {
-		return m.watch.named[f.Service]
-	}
-	for service, at := range m.watch.servedAt {
-		if service.Addr() == vip && service != f.Service && at > f.Since {
-			return false
-		}
-	}
-	return true
-}
-
+// judgeSymptom has the rule of two witnesses: a symptom is harmful if clients fail as it would fail them.
 func (m *Machine) judgeSymptom(s *symptom) {
 	v := m.records[s.key]
 	if v == nil {
@@ -129,43 +151,48 @@ func (m *Machine) judgeSymptom(s *symptom) {
 		m.records[s.key] = v
 	}
 	s.since = v.since
+	holds := m.holdsAny(s.scope)
+	v.refuted = holds && (v.refuted || m.isRefuted(s))
+	excused := v.refuted || v.harmlessAt != 0 || m.isExcused(s)
 	for _, f := range m.watch.failures {
-		longHarmless := v.harmlessAt != 0 && f.Since > v.harmlessAt+harmlessFor
-		servedAt := m.observer.ServedAt(s.scope, false)
-		stillForwards := s.kind == mayHideClients && servedAt > max(s.since, f.Since)+closeFor
-		cleared := longHarmless && servedAt > s.since+closeFor || stillForwards
-		if s.explains(f) && !cleared {
+		outweighed := v.refuted && !s.kind.sparesSome() || excused && f.Known == 0 && f.Need != clients.FirstTry
+		if s.explains(f) && !outweighed {
 			s.failures = append(s.failures, f)
 			v.provenAt = max(v.provenAt, s.confirmedAt(f))
 		}
 	}
-	switch {
-	case len(s.failures) > 0:
-		s.standing, v.harmlessAt = harmful, 0
-	case v.harmlessAt != 0:
-		s.standing = harmless
-	case m.isRefuted(s):
-		s.standing, v.harmlessAt = harmless, m.now
-		m.backOff(s)
-	case m.isPresumed(s):
-		s.standing, v.provenAt = presumed, s.last
+	speaksAlone := holds && !excused && m.isPresumed(s)
+	if speaksAlone {
+		v.provenAt = s.last
 	}
-	if !m.holdsAny(s.scope) || s.standing == harmless {
+	switch {
+	case len(s.failures) > 0, speaksAlone && s.kind == notAccepting:
+		s.standing, v.harmlessAt, v.refuted = harmful, 0, false
+	case excused:
+		s.standing, v.harmlessAt = harmless, cmp.Or(v.harmlessAt, m.now)
+	case speaksAlone:
+		s.standing = presumed
+	}
+	if !holds || s.standing == harmless {
 		v.provenAt = 0
 	}
 	s.provenAt = v.provenAt
 }
 
 func (s *symptom) explains(f clients.Failure) bool {
-	if !s.scope.Covers(f) || f.Last < s.since {
+	if !s.scope.Has(f.Client) || f.Young || f.Last < s.since {
 		return false
 	}
 	switch s.kind {
-	case dropsReplies, dropsService, hidesClients, mayHideClients:
-		return f.Extent != clients.Troubled && !f.OnlyLarge
-	case dropsLarge, dropsSome:
+	case dropsReplies, dropsService, hidesClients:
+		return f.Need == clients.Connect || f.Need == clients.Reply
+	case noListener, refusesClients:
+		return f.Need == clients.Connect && f.Last-max(f.Since, s.since) >= lasting
+	case dropsLarge:
+		return f.Need == clients.Reply || f.Need == clients.Large
+	case dropsSome:
 		return true
-	case dropsUnseen, noListener, ofServer:
+	case dropsUnseen, ofServer, notAccepting, barsMove:
 	}
 	return false
 }
@@ -180,72 +207,71 @@ func (s *symptom) confirmedAt(f clients.Failure) time.Duration {
 	return min(f.Last, s.last)
 }
 
-// isRefuted reports whether clients are served in spite of a symptom, here or by an owner that shares it.
+// isRefuted reports whether this owner has had a success that a symptom would have prevented. A firewall often lets
+// established connections pass, and so does a listener that has closed, so only like vouches for like.
 func (m *Machine) isRefuted(s *symptom) bool {
-	switch {
-	case s.kind == ofServer || s.kind == dropsUnseen:
-		return false
-	case !m.holdsAny(s.scope):
-		return m.peers.findHarmless(m.now, s.key)
-	case slices.ContainsFunc(m.watch.uneasy, s.scope.Has):
-		return false
-	case s.kind == dropsService && m.peers.havePassed(m.now, s.scope.Service):
-		return true
-	case s.kind == dropsSome && (m.now-s.since < unexplainedFor || !m.observer.IsSmooth(s.scope)):
-		return false
-	}
-	// A firewall often lets established connections pass, and so does a listener that has closed.
-	onlyNew := s.kind == dropsService || s.kind == noListener
-	scope := s.scope
-	if scope.Traffic == clients.Routed && !m.hasRoutedClients(scope) {
-		scope.Traffic = clients.Any
-	}
-	return m.observer.ServedAt(scope, onlyNew) > s.since+closeFor
-}
-
-func (m *Machine) hasRoutedClients(s clients.Scope) bool {
-	_, servedAt := m.observer.RoutedClient(func(c clients.Client) bool { return s.Has(c.Service) })
-	return servedAt != 0 && m.now-servedAt < routedLife
-}
-
-// isPresumed reports whether a symptom stands for clients that cannot be seen.
-func (m *Machine) isPresumed(s *symptom) bool {
-	if !m.holdsAny(s.scope) {
-		return false
-	}
+	served, since := m.observer.Served(s.scope), s.since+closeFor
 	switch s.kind {
-	case hidesClients, dropsUnseen:
-		return true
-	case mayHideClients:
-		return m.hasVanished(s.scope, s.since)
+	case dropsReplies, hidesClients:
+		return served.Any > since
+	case dropsService:
+		return served.Connected > since || m.peers.havePassed(m.now, s.scope.Service)
+	case noListener, refusesClients:
+		return served.Connected > since
+	case notAccepting:
+		return served.Answered > since
 	case dropsLarge:
-		othersArrive := m.observer.ServedAt(clients.Scope{VIPs: s.scope.VIPs}, false) > s.since+goneAfter
-		return othersArrive && m.hasVanished(s.scope, s.since-largeEvery*Round) || m.isBlind(s.scope)
-	case dropsReplies, dropsService, dropsSome:
-		return m.isBlind(s.scope)
-	case noListener, ofServer:
+		return served.Large > since
+	case dropsSome:
+		return m.now-s.since >= lasting && m.observer.IsSmooth(s.scope)
+	case dropsUnseen, ofServer, barsMove:
 	}
 	return false
 }
 
-// isBlind reports whether this host has a VIP of the scope, and neither probes nor TCP clients speak for any. That
-// is so for a router's VIP, and for UDP services.
-func (m *Machine) isBlind(s clients.Scope) bool {
-	vips := s.VIPs
-	if vips == nil {
-		vips = m.watch.vips
+// isExcused reports whether a symptom is harmless until known clients fail: the owner serves with it, or it concerns
+// clients behind the router, and all that are served are on the link.
+func (m *Machine) isExcused(s *symptom) bool {
+	if !m.holdsAny(s.scope) {
+		return m.peers.findHarmless(m.now, s.key)
 	}
-	seenAt := m.observer.ServedAt(clients.Scope{VIPs: vips}, false)
-	seen := seenAt != 0 && m.now-seenAt < servedLife
-	return !seen && !slices.ContainsFunc(vips, func(a netip.Addr) bool { return m.site.vips[a].probed })
+	if s.scope.Side != clients.Routed || s.kind.isOfPort() {
+		return false
+	}
+	_, routedAt := m.observer.RoutedClient(s.scope.Has)
+	hasRouted := routedAt != 0 && m.now-routedAt < routedLife
+	return !hasRouted && m.observer.Served(clients.Scope{VIPs: s.scope.VIPs}).Any > s.since+closeFor
 }
 
-// backOff stops the pings that measure a loss which clients do not have.
-func (m *Machine) backOff(s *symptom) {
-	for f := range family(len(m.routes)) {
-		if g := &m.routes[f]; s.kind == dropsSome && s.key == routeKey(f, g.fault()) {
-			g.loss = loss{method: bySingles}
-			g.flaps = nil
-		}
+// isPresumed reports whether a symptom stands for clients that this owner cannot see fail.
+func (m *Machine) isPresumed(s *symptom) bool {
+	served := m.observer.Served(s.scope)
+	endedWith := func(at time.Duration) bool {
+		return at != 0 && at > s.since-servedLife && m.now-max(at, s.since) >= goneAfter
 	}
+	declared := slices.ContainsFunc(m.vipsOf(s.scope.VIPs), func(a netip.Addr) bool { return m.site.vips[a].probed })
+	blind := !declared && (!m.seesClients(s.scope.VIPs) || endedWith(served.Any))
+	switch s.kind {
+	case hidesClients, dropsUnseen, notAccepting:
+		return true
+	case dropsLarge:
+		return blind || endedWith(served.Large)
+	case dropsReplies, dropsService, dropsSome:
+		return blind
+	case ofServer, noListener, refusesClients, barsMove:
+	}
+	return false
+}
+
+// vipsOf resolves clients.Scope.VIPs.
+func (m *Machine) vipsOf(vips []netip.Addr) []netip.Addr {
+	if vips == nil {
+		return m.watch.vips
+	}
+	return vips
+}
+
+// seesClients reports whether some VIPs have lately served a client here.
+func (m *Machine) seesClients(vips []netip.Addr) bool {
+	return m.isRecent(m.observer.Served(clients.Scope{VIPs: vips}).Any)
 }

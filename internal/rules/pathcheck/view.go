@@ -35,9 +35,19 @@ func (m *Machine) AddFacts(r *fitness.Report) {
 	}
 }
 
+// hostVerdict says whether the facts have a fault of the host.
+func (v *view) hostVerdict() fitness.Verdict {
+	for _, f := range v.facts.Instances {
+		if f.Host.Len() > 0 {
+			return fitness.Unfit
+		}
+	}
+	return fitness.Fit
+}
+
 func (m *Machine) updateView() {
 	was, probes := m.view, m.probes()
-	m.view = view{slices.Concat(m.probeConditions(probes), m.findings()), probes, m.facts()}
+	m.view = view{slices.Concat(m.probeConditions(probes), m.findings(), m.certificateConditions()), probes, m.facts()}
 	sameProbes := slices.EqualFunc(was.probes, probes, func(a, b fitness.Probe) bool {
 		return a == b || a.Result == fitness.Passed && b.Result == fitness.Passed
 	})
@@ -53,7 +63,7 @@ func (m *Machine) probes() []fitness.Probe {
 	for _, f := range w.failures {
 		services = append(services, f.Service)
 	}
-	services = slices.Concat(services, slices.SortedFunc(maps.Keys(w.servedAt), netip.AddrPort.Compare))
+	services = slices.Concat(services, slices.SortedFunc(maps.Keys(w.served), netip.AddrPort.Compare))
 	services = slices.DeleteFunc(services, func(t netip.AddrPort) bool { return !w.named[t] || !m.held[t.Addr()] })
 	for _, service := range services[:min(len(services), maxSamples)] {
 		state := m.clientState(service)
@@ -75,7 +85,7 @@ func (m *Machine) probeConditions(probes []fitness.Probe) []node.Condition {
 	for _, p := range probes {
 		since, suspected := m.peers.suspects[p.Service]
 		// A backup of release 0.10 neither says that its probes fail nor reads Probe.Clients.
-		forOlder := !suspected && m.peers.hasOlder() && m.now-m.watch.servedAt[p.Service] < routineEvery+routineFor
+		forOlder := !suspected && m.peers.hasOlder() && m.now-m.watch.served[p.Service].Connected < routineEvery+routineFor
 		if p.Clients == fitness.ClientsServed && (suspected || forOlder) && len(list) < 2*maxReported {
 			list = append(list, node.Condition{Kind: node.EventPathProbe, Subject: p.Service.String(),
 				Case: fitness.ClientsConnect, Remark: true, Reported: true, SinceAt: cmp.Or(since, m.host.reportFrom),
@@ -86,59 +96,62 @@ func (m *Machine) probeConditions(probes []fitness.Probe) []node.Condition {
 	return list
 }
 
-// isNote reports whether a symptom costs neither clients nor fitness.
-func (s *symptom) isNote() bool {
-	return s.standing == harmless || s.kind == mayHideClients && s.standing == unproven
+// isNote reports whether a symptom costs neither clients nor fitness. An owner's firewall may refuse former clients
+// on purpose.
+func (m *Machine) isNote(s *symptom) bool {
+	return s.standing == harmless || s.kind == refusesClients && s.standing == unproven && m.holdsAny(s.scope)
 }
 
 func (m *Machine) findings() (list []node.Condition) {
-	for _, f := range m.failing {
-		list = append(list, failureCondition(f, m.refusals.known[f.Client].by))
-	}
-	list = slices.CompactFunc(list, func(a, b node.Condition) bool { return a.Subject == b.Subject })
-	list = list[:min(len(list), maxFindings)]
-	shown := 0
 	for _, s := range m.symptoms {
-		booting := !fitness.OfLink(s.finding) && !m.host.reports(m.now) && s.standing != harmful
-		if s.kind == noListener || booting || shown == maxFindings {
+		booting := !fitness.OfLink(s.finding) && !m.host.reports(m.now)
+		if s.standing != harmful && (s.kind == noListener || booting) {
 			continue
 		}
-		c := node.Condition{Kind: node.EventPathFinding, Case: vrrp.Case(s.finding), Text: s.text, Todo: s.todo,
-			SinceAt: s.since, LastAt: s.provenAt, Remark: s.isNote(), Critical: s.standing == harmful}
-		switch {
-		case s.standing == harmful:
-			c.Text += "; clients are failing"
-		case s.standing == harmless:
-			c.Text, c.Todo = c.Text+"; clients are served all the same", ""
+		c := node.Condition{Kind: node.EventPathFinding, Case: vrrp.Case(s.name()), Text: s.text, Todo: s.todo,
+			SinceAt: s.since, LastAt: s.provenAt, Remark: m.isNote(&s), Critical: s.standing == harmful}
+		if s.kind.isOfPort() {
+			c.Subject = s.scope.Service.String()
 		}
-		list, shown = append(list, c), shown+1
+		switch s.standing {
+		case harmful:
+			c.Text += "; clients are failing"
+		case harmless:
+			c.Text, c.Todo = c.Text+"; clients are served all the same", ""
+		case unproven, presumed:
+		}
+		list = append(list, c)
+	}
+	list = list[:min(len(list), maxFindings)]
+	reported := map[netip.AddrPort]bool{}
+	for _, f := range m.unexplained() {
+		if !reported[f.Service] && len(reported) < maxFindings {
+			reported[f.Service], list = true, append(list, m.failureCondition(f))
+		}
 	}
 	return list
 }
 
-// failureCondition describes a failure. refusedBy is a chain of the firewall that is known to cause it, or "".
-func failureCondition(f clients.Failure, refusedBy string) node.Condition {
-	who, what := "clients", "no longer get replies"
-	if f.Extent == clients.Some {
-		who = "some clients"
+// failureCondition describes a failure without a second witness. It has no LastAt, so it moves nothing.
+func (m *Machine) failureCondition(f clients.Failure) node.Condition {
+	who := "one or two clients"
+	if f.Known >= clients.Crowd {
+		who = "several clients"
 	}
 	if f.Routed {
 		who += " behind the router"
 	}
-	todo := "check the service's program, the firewall, and the route of the replies, with direct routing also on " +
-		"the real servers: clusterctl doctor --all"
-	switch {
-	case f.OnlyLarge:
-		what, todo = "connect, but no longer get large replies", "check the MTU of this host's switch port and VLAN"
-	case refusedBy != "":
-		todo = "admit them again in this host's firewall, where " + refusedBy + " refuses them"
-	}
-	c := node.Condition{Kind: node.EventPathFinding, Subject: f.Service.String(), Case: fitness.Clients, Critical: true,
-		SinceAt: f.Since, Text: who + " that used to be served " + what, Todo: todo}
-	if f.Extent == clients.Most { // otherwise a move would disturb more clients than it can help
-		c.LastAt = f.Last
-	} else {
-		c.Todo += ". To try another owner: clusterctl failover " + shellescape.Quote(f.Service.Addr().String())
+	what := [...]string{clients.Connect: "cannot connect", clients.Reply: "get no replies",
+		clients.Large: "get no large replies"}[f.Need]
+	c := node.Condition{Kind: node.EventPathFinding, Subject: f.Service.String(), Case: fitness.Clients,
+		Critical: isAlarm(f), Remark: !isAlarm(f), SinceAt: f.KnownSince,
+		Text: who + " that used to be served " + what + ", and it is unknown whether the cause is on the directors",
+		Todo: "check the service's program, the firewall and the route of the replies: clusterctl doctor --all. With " +
+			"direct routing, run on each real server: clusterctl doctor --vip " + shellescape.Quote(f.Service.String())}
+	for _, s := range m.refusals(anyClient) {
+		if s.scope.Has(f.Client) {
+			c.Text, c.Todo = who+" "+what+": "+s.text, s.todo
+		}
 	}
 	return c
 }
@@ -155,27 +168,29 @@ func (m *Machine) facts() (r fitness.Report) {
 		}
 	}
 	for _, s := range m.symptoms {
+		// While an owner sees clients, a symptom alone must not end its protection.
+		unconfirmed := s.standing == unproven && s.provenAt == 0
+		awaitsClients := unconfirmed && m.holdsAny(s.scope) && m.seesClients(s.scope.VIPs)
 		switch {
-		case s.isNote() || s.kind == ofServer:
+		case m.isNote(&s) || s.kind == ofServer || s.common, awaitsClients && s.kind.isOfPort():
+		case awaitsClients:
+			update(s.scope.VIPs, func(f *fitness.Facts) { f.Suspect = s.finding })
 		case s.kind == noListener:
-			update(s.scope.VIPs, func(f *fitness.Facts) { f.Ports.Add(s.scope.Service.String()) })
+			update(s.scope.VIPs, func(f *fitness.Facts) {
+				if f.Ports.Add(s.scope.Service.String()); s.standing == harmful {
+					f.Host.Add(s.name())
+				}
+			})
 		default:
-			update(s.scope.VIPs, func(f *fitness.Facts) { f.Host.Add(s.finding) })
+			update(s.scope.VIPs, func(f *fitness.Facts) { f.Host.Add(s.name()) })
 		}
-	}
-	for _, failure := range m.failing {
-		update([]netip.Addr{failure.Service.Addr()}, func(f *fitness.Facts) { f.Host.Add(fitness.Clients) })
 	}
 	for k := range family(len(m.routes)) {
 		g := &m.routes[k]
 		if doubt := g.doubt(); doubt != "" && g.fault() == "" && !m.peers.findHarmless(m.now, routeKey(k, doubt)) {
 			update(m.site.on(k, g.known.Dev), func(f *fitness.Facts) { f.Host.Add(doubt) })
 		}
-		suspect := g.suspect()
-		if g.troubled && g.loss.measures() && g.fault() == "" { // so that a backup begins its long test
-			suspect = cmp.Or(suspect, fitness.Loss)
-		}
-		if suspect != "" {
+		if suspect := g.suspect(); suspect != "" {
 			update(m.site.on(k, g.known.Dev), func(f *fitness.Facts) { f.Suspect = suspect })
 		}
 	}

@@ -18,13 +18,15 @@ const (
 	closeFor, promptFor = time.Second, 3 * time.Second
 	// learnFor is how long a new owner watches, to learn its clients and to confirm the move.
 	learnFor = 6 * time.Second
-	// vanishedFor is how long the owner watches after steady traffic has stopped.
-	vanishedFor = 30 * time.Second
+	// closelyFor limits how long a busy owner watches for the answer to one question.
+	closelyFor = 30 * time.Second
+	// uneasyFor is how long the owner watches after a client that used to be served has failed.
+	uneasyFor = 10 * time.Second
+	// doubtFor is for how long such failures leave the state of a service open. A second witness appears sooner.
+	doubtFor = 15 * time.Second
 	// servedLife is for how long a served client speaks for its service. It spans the pause between two probes.
 	servedLife = 40 * time.Second
-	// Steady clients that are absent for goneAfter no longer speak for anything.
-	goneAfter = 4 * time.Second
-	maxThin   = 14
+	maxThin    = 14
 )
 
 // watch schedules the windows in which the owner sees its clients, and keeps their result.
@@ -33,19 +35,13 @@ type watch struct {
 	running bool
 	asked   Watch
 	began   time.Duration // the last window
-	ended   time.Duration
 	until   time.Duration // of the prompts
 	glances bool          // one window is wanted now
 	thin    uint8
-	// whole says that the last window has had every segment, so a client that it lacks was absent.
-	whole bool
-	// awaited is clients.Observer.IsAwaited after the last window. It is false under load.
-	awaited bool
 
 	named    map[netip.AddrPort]bool // see Machine.namedServices
 	failures []clients.Failure
-	uneasy   []netip.AddrPort
-	servedAt map[netip.AddrPort]time.Duration
+	served   map[netip.AddrPort]clients.Successes
 }
 
 func (w *watch) prompt(now time.Duration) { w.until = max(w.until, now+promptFor) }
@@ -54,7 +50,7 @@ func (w *watch) glance() { w.glances = true }
 
 func (w *watch) moved(now time.Duration, vips []netip.Addr) {
 	w.vips, w.until = vips, now+learnFor
-	w.failures, w.uneasy, w.servedAt = nil, nil, nil
+	w.failures, w.served = nil, nil
 }
 
 func (m *Machine) startWatch() {
@@ -78,19 +74,11 @@ func (m *Machine) startWatch() {
 // isSuspicious reports whether a question is open that the next window can answer.
 func (m *Machine) isSuspicious() bool {
 	w := &m.watch
-	counts := func(f clients.Failure) bool {
-		return f.Extent >= clients.Some || f.Extent == clients.Troubled && w.thin == 0
-	}
-	if m.now < w.until || w.awaited || len(w.uneasy) > 0 || slices.ContainsFunc(w.failures, counts) {
+	if m.now < w.until || m.isUneasy() {
 		return true
 	}
-	for _, traffic := range []clients.Traffic{clients.Any, clients.Routed, clients.Large} {
-		if at := m.observer.Vanished(clients.Scope{Traffic: traffic}); at != 0 && m.now-at < vanishedFor {
-			return true
-		}
-	}
 	for service, since := range m.peers.suspects {
-		servedAt := w.servedAt[service]
+		servedAt := w.served[service].Connected
 		lacksClient := servedAt < since || m.now-servedAt > servedLife/2
 		if m.held[service.Addr()] && lacksClient && m.canAfford(since) {
 			return true
@@ -102,28 +90,36 @@ func (m *Machine) isSuspicious() bool {
 	})
 }
 
+// isUneasy reports whether a client that used to be served has just failed, and nobody like it has succeeded since.
+func (m *Machine) isUneasy() bool {
+	return slices.ContainsFunc(m.watch.failures, func(f clients.Failure) bool {
+		return f.Known > 0 && m.now-f.KnownLast < uneasyFor && m.canAfford(f.KnownSince)
+	})
+}
+
 // canAfford reports whether a question from some instant is still worth windows without a pause. Under load, each
 // packet pays for them.
 func (m *Machine) canAfford(since time.Duration) bool {
-	return m.watch.thin == 0 || m.now-since < vanishedFor
+	return m.watch.thin == 0 || m.now-since < closelyFor
 }
 
 func (m *Machine) recordWindow(win clients.Window) {
 	w := &m.watch
-	w.running, w.ended, w.whole = false, win.Ended, w.thin == 0 && !win.Incomplete
+	w.running = false
 	w.adaptThinning(&win)
 	if !m.site.watchesClients() {
 		return
 	}
-	win.Segments = slices.DeleteFunc(win.Segments, func(s clients.Segment) bool { return !m.held[s.Service.Addr()] })
-	m.observer.Record(win)
-	wasCalm := len(w.uneasy) == 0
-	w.failures, w.uneasy, w.servedAt = m.observer.Failures(m.now), m.observer.Uneasy(m.now), m.observer.Services()
-	w.awaited = w.whole && m.observer.IsAwaited(m.now)
 	if len(win.Segments) > 0 {
 		w.named = m.namedServices()
 	}
-	if wasCalm && len(w.uneasy) > 0 { // the host checks may know why
+	win.Segments = slices.DeleteFunc(win.Segments, func(s clients.Segment) bool {
+		return !m.held[s.Service.Addr()] || !m.judged(s.Service).IsValid()
+	})
+	m.observer.Record(win, m.judged)
+	wasUneasy := m.isUneasy()
+	w.failures, w.served = m.observer.Failures(m.now), m.observer.Services()
+	if !wasUneasy && m.isUneasy() { // the host checks may know why
 		m.host.hasten = true
 	}
 }
@@ -140,29 +136,33 @@ func (w *watch) adaptThinning(win *clients.Window) {
 	}
 }
 
-// hasVanished reports whether steady traffic has stopped at about an instant, or later, and stays away.
-func (m *Machine) hasVanished(s clients.Scope, since time.Duration) bool {
-	at := m.observer.Vanished(s)
-	return at != 0 && at > since-routineEvery-Round && m.watch.whole && m.watch.ended-max(at, since) >= goneAfter
-}
-
-// clientState says how the clients of a service fare, or "" if none has been seen lately.
+// clientState says how the new clients of a service fare, or "" if that is not known.
 func (m *Machine) clientState(service netip.AddrPort) fitness.ClientState {
-	w := &m.watch
-	isOf := func(f clients.Failure) bool { return f.Service == service }
-	inDoubt := func(f clients.Failure) bool { return isOf(f) && f.Extent > clients.Strangers }
-	explains := func(s symptom) bool { return slices.ContainsFunc(s.failures, isOf) }
-	servedAt := w.servedAt[service]
-	switch {
-	case slices.ContainsFunc(m.failing, isOf) || slices.ContainsFunc(m.symptoms, explains):
+	var stalled, begins, crowd bool
+	for _, f := range m.watch.failures {
+		if f.Service == service && f.Need == clients.Connect {
+			stalled, crowd = stalled || !f.Young, crowd || isAlarm(f)
+			begins = begins || f.Known > 0 && m.now-f.KnownSince < doubtFor
+		}
+	}
+	proves := func(s symptom) bool {
+		isOf := func(f clients.Failure) bool { return f.Service == service }
+		return s.standing == harmful && (s.scope.Service == service || slices.ContainsFunc(s.failures, isOf))
+	}
+	suspectedAt, suspected := m.peers.suspects[service]
+	vouches := func(at time.Duration) bool { return m.isRecent(at) && at >= suspectedAt }
+	switch served := m.watch.served[service]; {
+	case slices.ContainsFunc(m.symptoms, proves), crowd && !vouches(served.Connected):
 		return fitness.ClientsFailing
-	case slices.Contains(w.uneasy, service) || slices.ContainsFunc(w.failures, inDoubt):
+	case begins || crowd:
 		return fitness.ClientsInDoubt
-	case servedAt == 0 || m.now-servedAt > servedLife:
-	case servedAt < m.peers.suspects[service]: // it was served before the probes began to fail
-	case m.hasVanished(clients.Scope{VIPs: []netip.Addr{service.Addr()}}, servedAt):
-	default:
+	case vouches(served.Connected):
 		return fitness.ClientsServed
+	case suspected && vouches(served.Any) && !stalled: // an old connection forbids a move on probes alone
+		return fitness.ClientsInDoubt
 	}
 	return ""
 }
+
+// isRecent reports whether a success still speaks for its clients.
+func (m *Machine) isRecent(at time.Duration) bool { return at != 0 && m.now-at < servedLife }

@@ -95,9 +95,13 @@ func DataPath(ctx context.Context, cfg *config.Config) []doctor.Finding {
 // translates, or may translate. Those need no local listener.
 func ClientPath(ctx context.Context,
 	cfg *config.Config) (findings []doctor.Finding, redirected []netip.AddrPort) {
+	return doctor.ClientPath(doctor.Case{Config: cfg}, ClientFacts(ctx, cfg))
+}
+
+// ClientFacts gathers what doctor.ClientPath needs.
+func ClientFacts(ctx context.Context, cfg *config.Config) (f doctor.Facts) {
 	ctx, cancel := context.WithTimeout(ctx, Limit)
 	defer cancel()
-	var f doctor.Facts
 	interfaces(&f)
 	sysctls(&f)
 	defaultRoutes(&f)
@@ -110,7 +114,7 @@ func ClientPath(ctx context.Context,
 		}
 	}
 	stuck(ctx, &f, cfg, sample)
-	return doctor.ClientPath(doctor.Case{Config: cfg}, f)
+	return f
 }
 
 // noSpeaker says why clusterbgp cannot be found, if the configuration has a bgp block.

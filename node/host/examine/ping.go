@@ -2,13 +2,10 @@ package examine
 
 import (
 	"context"
-	"net"
-	"net/netip"
 	"time"
 
-	probing "github.com/prometheus-community/pro-bing"
-
 	"quorate/node/doctor"
+	"quorate/node/host/internal/echo"
 )
 
 const (
@@ -23,27 +20,10 @@ var sizes = []int{8950, 8900, 1500, 1492, 1480, 1476, 1450, 1420, 1400, 1350, 13
 
 // try finds how large packets may be on the way to another director.
 func try(ctx context.Context, p *doctor.Path) {
-	// pro-bing repeats a send for ever if a prohibit route refuses it. Connecting looks up the route, and sends nothing.
-	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(p.Addr, 9)))
-	if err != nil {
-		return
-	}
-	_ = conn.Close()
-	headers := 28 // of IPv4 and ICMP
-	if p.Addr.Is6() {
-		headers = 48
-	}
-	answers := func(size, count int) int {
-		e := probing.New(p.Addr.String())
-		e.Count, e.Interval, e.RecordRtts, e.Timeout = count, pingEvery, false, pingLimit+time.Duration(count)*pingEvery
-		e.Size = size - headers
-		e.SetLogger(probing.NoopLogger{})
-		e.SetPrivileged(true)
-		e.SetDoNotFragment(true)
-		if e.RunWithContext(ctx) != nil { // too large for this interface, or for what is known of the way
-			return 0
-		}
-		return e.Statistics().PacketsRecv
+	answers := func(size, count int) int { // an error means that the size is too large for the interface or the route
+		replies, _ := echo.Send(ctx, p.Addr, echo.Series{Count: count, Size: size, Every: pingEvery,
+			Timeout: pingLimit + time.Duration(count)*pingEvery})
+		return replies
 	}
 	ping := func(size int) bool {
 		for range pings {

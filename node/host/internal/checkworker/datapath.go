@@ -12,12 +12,9 @@ import (
 	"quorate/internal/rules/pathcheck"
 	"quorate/node"
 	"quorate/node/host/clock"
-	"quorate/node/host/examine"
 	"quorate/node/host/internal/checkpoint"
 	"quorate/node/host/internal/gateway"
 	"quorate/node/host/internal/nft"
-	"quorate/node/host/internal/query"
-	"quorate/node/host/internal/refusal"
 	"quorate/node/host/internal/synprobe"
 )
 
@@ -95,10 +92,8 @@ func (w *worker) actPath(a pathcheck.Action) {
 	case pathcheck.Watch:
 		go w.watchClients(a)
 	case pathcheck.Examine:
-		go w.examineHost(ctx, cfg, !w.path.examined && w.cfg.Clustered())
+		go w.examineHost(ctx, cfg, a, !w.path.examined && w.cfg.Clustered())
 		w.path.examined = true
-	case pathcheck.FindRefusals:
-		go func() { w.loop.Post(pathcheck.RefusalsFound{Asked: a.Clients, Refusals: w.refusals(ctx, a)}) }()
 	case pathcheck.TestPorts:
 		go func() { w.loop.Post(w.testPorts(ctx, cfg, a)) }()
 	case pathcheck.Answer:
@@ -133,11 +128,6 @@ func (w *worker) watchClients(a pathcheck.Watch) {
 	})
 }
 
-func (w *worker) refusals(ctx context.Context, a pathcheck.FindRefusals) []pathcheck.Refusal {
-	list, _ := query.Guard(w.cfg.Log, func() ([]pathcheck.Refusal, error) { return refusal.Find(ctx, a), nil })
-	return list
-}
-
 func sendProbe(cfg *config.Config, a pathcheck.SendProbe) pathcheck.Result {
 	r, err := synprobe.Run(a.Dev, a.Probe)
 	if err != nil && !errors.Is(err, synprobe.ErrNoTarget) {
@@ -162,54 +152,4 @@ func isRealServer(c *config.Config) bool {
 		return v.SorryServer != nil && own[v.SorryServer.Addr.V] ||
 			slices.ContainsFunc(v.RealServers, func(r *config.RealServer) bool { return own[r.Addr.V] })
 	})
-}
-
-func (w *worker) examineHost(ctx context.Context, cfg *config.Config, watchFirewall bool) {
-	if watchFirewall {
-		changes := nft.WatchChanges(ctx)
-		w.loop.Do(func() { w.path.firewall = changes })
-	}
-	w.loop.Post(w.hostChecks(ctx, cfg))
-}
-
-// hostChecks runs doctor's data-path checks, and looks for a listener on each port of a vip_probe line.
-func (w *worker) hostChecks(ctx context.Context, cfg *config.Config) pathcheck.Examined {
-	result, _ := query.Guard(w.cfg.Log, func() (e pathcheck.Examined, _ error) {
-		findings, redirected := examine.ClientPath(ctx, cfg)
-		for _, f := range findings {
-			e.Findings = append(e.Findings, pathcheck.Finding{Check: f.Check, Text: f.Found, VIP: f.VIP, Service: f.Service})
-		}
-		if len(cfg.Cluster.Probes) == 0 {
-			return e, nil
-		}
-		sockets := examine.Listening()
-		for _, p := range cfg.Cluster.Probes {
-			if !listens(sockets, p.V) && !slices.Contains(redirected, p.V) {
-				e.Deaf = append(e.Deaf, p.V)
-			}
-		}
-		return e, nil
-	})
-	return result
-}
-
-func listens(sockets []netip.AddrPort, service netip.AddrPort) bool {
-	return slices.ContainsFunc(sockets, func(l netip.AddrPort) bool {
-		return l.Port() == service.Port() && (l.Addr().IsUnspecified() || l.Addr().Unmap() == service.Addr())
-	})
-}
-
-func (w *worker) testPorts(ctx context.Context, cfg *config.Config, a pathcheck.TestPorts) pathcheck.PortsTested {
-	named, result := *cfg, pathcheck.PortsTested{ID: a.ID}
-	named.VirtualServers, named.Cluster.Probes = nil, nil
-	for _, service := range a.Services {
-		named.Cluster.Probes = append(named.Cluster.Probes, config.Value[netip.AddrPort]{V: service, Set: true})
-	}
-	for _, peer := range a.Peers {
-		if gateway.Reaches(ctx, peer) {
-			result.Reached = append(result.Reached, peer.Gateway)
-		}
-	}
-	result.Examined, result.Refusals = w.hostChecks(ctx, &named), w.refusals(ctx, a.Failing)
-	return result
 }

@@ -1,2 +1,2 @@
-// Package gateway looks up the route from a VIP to its clients, and pings its gateway, for [pathcheck.Gateway].
+// Package gateway looks up the route from a VIP to its clients, and tests its gateway, for [pathcheck.Gateway].
 package gateway

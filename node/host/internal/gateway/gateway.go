@@ -6,21 +6,21 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
-	probing "github.com/prometheus-community/pro-bing"
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"quorate/internal/rules/clients"
 	"quorate/internal/rules/pathcheck"
+	"quorate/node/host/internal/echo"
 	"quorate/node/host/internal/neighbour"
 )
 
 const (
 	pingTimeout, pingInterval = 800 * time.Millisecond, 50 * time.Millisecond
-	resolveTimeout            = 600 * time.Millisecond
+	askTimeout                = 250 * time.Millisecond
 	smallSize, maxSize        = 84, 65000
 )
 
@@ -32,44 +32,99 @@ func Observe(ctx context.Context, l pathcheck.Observe) (o pathcheck.Observation,
 			return pathcheck.Observation{Dark: true}, nil //nolint:nilerr // the interface is gone
 		}
 	}
-	client := cmp.Or(l.Client, standIn(l.VIP.Is6()))
-	route, err := replyRoute(l.VIP, client)
-	if route == nil && err == nil { // the client alone may be banned
-		route, err = replyRoute(l.VIP, clients.Beside(client))
-	}
+	route, link, err := lookUp(l.VIP, cmp.Or(l.Client, standIn(l.VIP.Is6())), &o.Route)
 	if err != nil {
 		return o, err
 	}
-	link, err := resolve(route, &o.Route)
-	if err != nil {
-		return o, err
+	for _, c := range l.Others {
+		var named pathcheck.Route
+		if l.Carries(o.Route) {
+			break
+		} else if r, k, err := lookUp(c.Service.Addr(), c.Addr, &named); err == nil && l.Carries(named) {
+			route, link, o.Route, o.Other = r, k, named, c
+		}
 	}
 	if !l.Carries(o.Route) {
 		own, _ := firstRoute(netlink.RouteGet(standIn(l.VIP.Is6()).AsSlice())) // it only refines the message
 		_, _ = resolve(own, &o.Default)
 		return o, nil
 	}
-	var (
-		beside     sync.WaitGroup
-		entry      neighbour.Entry
-		resolveErr error
-	)
 	if l.Large {
-		beside.Go(func() { // without a result, it counts as not sent
-			size := min(cmp.Or(route.MTU, link.Attrs().MTU), maxSize)
-			if got, err := ping(ctx, o.Route, 1, size); err == nil {
-				o.Size, o.LargePassed = size, got.replies > 0
-			}
-		})
+		o.Size = min(cmp.Or(route.MTU, link.Attrs().MTU), maxSize)
+	}
+	err = test(ctx, &o, link, l.Asks)
+	return o, err
+}
+
+// lookUp returns the route of the replies to a client, and names it.
+func lookUp(vip, client netip.Addr, named *pathcheck.Route) (route *netlink.Route, link netlink.Link, err error) {
+	route, err = replyRoute(vip, client)
+	if route == nil && err == nil { // the client alone may be banned
+		route, err = replyRoute(vip, clients.Beside(client))
+	}
+	if err == nil {
+		link, err = resolve(route, named)
+	}
+	return route, link, err
+}
+
+// test sends the pings and requests of an observation.
+func test(ctx context.Context, o *pathcheck.Observation, link netlink.Link, asks int) error {
+	var (
+		beside           sync.WaitGroup
+		large, small     int
+		largeErr, askErr error
+	)
+	if o.Size > 0 {
+		beside.Go(func() { large, largeErr = ping(ctx, o.Route, 1, o.Size) })
 		time.Sleep(pingInterval)
 	}
-	if l.Resolve {
-		beside.Go(func() { entry, resolveErr = neighbour.Ask(route.LinkIndex, o.Route.Gateway, resolveTimeout) })
+	if asks > 0 && len(link.Attrs().HardwareAddr) == 6 {
+		beside.Go(func() { askErr = ask(o, link, asks) })
 	}
-	got, err := ping(ctx, o.Route, l.Pings, smallSize)
+	small, err := ping(ctx, o.Route, 1, smallSize)
 	beside.Wait()
-	o.Pings, o.Replies, o.LostFirst, o.Neighbour, o.MAC = l.Pings, got.replies, !got.first, entry.State, entry.MAC
-	return o, errors.Join(err, resolveErr)
+	o.Pinged, o.LargePinged = small > 0, large > 0
+	if largeErr != nil && !o.LargeAnswered { // it counts as not sent
+		o.Size = 0
+	}
+	return errors.Join(err, askErr)
+}
+
+// ask sends requests to the MAC address that the host's own packets go to.
+func ask(o *pathcheck.Observation, link netlink.Link, count int) error {
+	attrs, via := link.Attrs(), o.Route.Gateway
+	entry := neighbour.Cached(attrs.Index, via)
+	q := neighbour.Question{Link: &net.Interface{Index: attrs.Index, HardwareAddr: attrs.HardwareAddr}, To: via,
+		From: ownAddress(link, via), MACs: [][6]byte{entry.MAC}, Size: o.Size, Every: pingInterval, Timeout: askTimeout}
+	if via.Is6() && !q.From.IsValid() {
+		return nil
+	}
+	if o.Size > 0 {
+		senders, _ := neighbour.Solicit(q) // the small requests meet the same errors, except for the size
+		o.LargeAnswered = len(senders) > 0
+	}
+	q.Size, q.MACs = 0, slices.Repeat(q.MACs, count)
+	if count > 1 && !entry.Static { // the gateway may have a new MAC address, which the kernel learns from the reply
+		q.MACs[0] = [6]byte{}
+	}
+	senders, err := neighbour.Solicit(q)
+	o.Asked, o.Answered, o.Static = count, len(senders), entry.Static
+	return err
+}
+
+// ownAddress returns an address of a link for asking a gateway, preferably in its subnet, or the zero value.
+func ownAddress(link netlink.Link, via netip.Addr) (own netip.Addr) {
+	addrs, _ := netlink.AddrList(link, netlink.FAMILY_ALL) // an interrupted dump has most entries
+	for _, entry := range addrs {
+		p, _ := netip.ParsePrefix(entry.IPNet.String())
+		if p.Contains(via) {
+			return p.Addr()
+		} else if p.Addr().Is6() == via.Is6() {
+			own = cmp.Or(own, p.Addr())
+		}
+	}
+	return own
 }
 
 // resolve names a route's interface and gateway. It does nothing with nil.
@@ -87,54 +142,14 @@ func resolve(route *netlink.Route, named *pathcheck.Route) (link netlink.Link, e
 // Reaches reports whether a neighbour answers every one of a few pings.
 func Reaches(ctx context.Context, peer pathcheck.Route) bool {
 	const count = 5
-	got, err := ping(ctx, peer, count, smallSize)
-	return err == nil && got.replies == count
+	replies, err := ping(ctx, peer, count, smallSize)
+	return err == nil && replies == count
 }
 
-// echoes are the replies to some pings.
-type echoes struct {
-	replies int
-	first   bool // the first ping has one
-}
-
-// ping sends packets of a size, which includes the headers.
-func ping(ctx context.Context, r pathcheck.Route, count, size int) (got echoes, err error) {
-	to, headers := r.Gateway, 28
-	if to.Is6() {
-		headers = 48
-	}
+func ping(ctx context.Context, r pathcheck.Route, count, size int) (replies int, err error) {
+	to := r.Gateway
 	if to.Is6() && to.IsLinkLocalUnicast() {
 		to = to.WithZone(r.Dev)
 	}
-	// pro-bing repeats a send for ever if a prohibit route refuses it. Connecting looks up the route, and sends nothing.
-	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 9)))
-	if err != nil {
-		return got, err
-	}
-	_ = conn.Close()
-	p := probing.New(to.String())
-	p.Count, p.Interval, p.Timeout, p.RecordRtts = count, pingInterval, pingTimeout, false
-	p.SetLogger(probing.NoopLogger{})
-	p.SetPrivileged(true)
-	p.Size = size - headers
-	p.SetDoNotFragment(true)
-	p.OnRecv = func(reply *probing.Packet) { got.first = got.first || reply.Seq == 0 }
-	began := time.Now()
-	err = p.RunWithContext(ctx)
-	switch {
-	case errors.Is(err, unix.EPERM): // the host's firewall drops its own pings
-		return echoes{}, nil
-	case errors.Is(err, unix.ENOBUFS) && count == 1: // the interface has dropped it, which IPv6 can report
-		return echoes{}, nil
-	case errors.Is(err, unix.ENOBUFS):
-		got, err = ping(ctx, r, count-1, size)
-		return echoes{replies: got.replies}, err
-	}
-	stats := p.Statistics()
-	got.replies = stats.PacketsRecv
-	stalled := time.Since(began) > pingTimeout*5/4 || stats.PacketsSent < count
-	if stalled && err == nil && got.replies < count {
-		err = errors.New("this process has stalled, so it may have missed a reply")
-	}
-	return got, err
+	return echo.Send(ctx, to, echo.Series{Count: count, Size: size, Every: pingInterval, Timeout: pingTimeout})
 }

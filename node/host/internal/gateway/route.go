@@ -8,8 +8,6 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
-
-	"quorate/internal/rules/clients"
 )
 
 // standIn returns an address that normally only a default route leads to. One lookup is cheaper than a dump of a
@@ -24,19 +22,10 @@ func standIn(six bool) netip.Addr {
 // replyRoute returns the route of a packet from a VIP to a client, or nil if there is none.
 func replyRoute(vip, client netip.Addr) (*netlink.Route, error) {
 	routes, err := netlink.RouteGetWithOptions(client.AsSlice(), &netlink.RouteGetOptions{SrcAddr: vip.AsSlice()})
-	if isUnrouted(err) && vip.Is4() && !isLocal(vip) { // IPv4 accepts only a local source
+	if isUnrouted(err) && vip.Is4() && !IsLocal(vip) { // IPv4 accepts only a local source
 		return backupRoute(vip, client)
 	}
 	return firstRoute(routes, err)
-}
-
-// IsBanned reports whether a client has no route from a VIP, although the address beside it has one.
-func IsBanned(vip, client netip.Addr) bool {
-	if route, err := replyRoute(vip, client); route != nil || err != nil {
-		return false
-	}
-	route, _ := replyRoute(vip, clients.Beside(client))
-	return route != nil
 }
 
 // isRouted asks the kernel whether it would route a packet from an address that this host lacks. It does not say how.
@@ -62,7 +51,8 @@ func firstRoute(routes []netlink.Route, err error) (*netlink.Route, error) {
 	return &routes[0], nil
 }
 
-func isLocal(a netip.Addr) bool {
+// IsLocal reports whether this host has an address.
+func IsLocal(a netip.Addr) bool {
 	routes, err := netlink.RouteGet(a.AsSlice())
 	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 }

@@ -1,2 +1,2 @@
-// Package neighbour has the kernel ask for a host on the link, by ARP or neighbour discovery.
+// Package neighbour asks for a host on the link, by ARP or neighbour discovery.
 package neighbour

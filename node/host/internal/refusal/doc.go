@@ -1,2 +1,2 @@
-// Package refusal finds out whether this host's firewall or routes refuse some clients, and whether they are meant to.
+// Package refusal finds out whom this host's firewall would refuse as the owner of a VIP.
 package refusal

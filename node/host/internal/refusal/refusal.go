@@ -1,38 +1,74 @@
 package refusal
 
 import (
-	"context"
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"quorate/internal/rules/clients"
 	"quorate/internal/rules/pathcheck"
+	"quorate/node/doctor"
 	"quorate/node/doctor/firewall"
-	"quorate/node/host/examine"
-	"quorate/node/host/internal/gateway"
 )
 
-// Find returns the clients that are known to be refused. A client is banned if the address beside it is not refused.
-func Find(ctx context.Context, a pathcheck.FindRefusals) (list []pathcheck.Refusal) {
-	if len(a.Clients) == 0 {
-		return nil
+// host is a firewall with its surroundings.
+type host struct {
+	rules    *firewall.Ruleset
+	addrs    map[string][]netip.Prefix
+	dev      func(vip netip.Addr) string
+	ownTable string
+}
+
+// Find returns Examined.Restricted and Examined.Admissions. ownTable is the name that the file gives clusterd's table.
+func Find(f doctor.Facts, a pathcheck.Examine, ownTable string) (restricted []netip.AddrPort, list []pathcheck.Admission) {
+	rules, err := firewall.Parse(f.Firewall)
+	if err != nil {
+		return nil, nil
 	}
-	rules, addrs := examine.Firewall(ctx)
+	h := host{rules, map[string][]netip.Prefix{}, a.Dev, ownTable}
+	for name, i := range f.Interfaces {
+		h.addrs[name] = i.Addrs
+	}
+	for _, t := range a.Screened {
+		if h.refuses(netip.Addr{}, t) != "" {
+			restricted = append(restricted, t)
+		}
+	}
 	for _, c := range a.Clients {
-		dropsOf := func(from netip.Addr) []firewall.Drop {
-			return rules.Follow(firewall.Packet{Hook: firewall.Input, In: a.Dev(c.Service.Addr()), Src: from,
-				Dst: c.Service.Addr(), Proto: unix.IPPROTO_TCP, DPort: int(c.Service.Port()), Flags: "syn",
-				State: "new"}, addrs).Drops
-		}
-		if drops := dropsOf(c.Addr); len(drops) > 0 {
-			// The rule itself may have the client's address.
-			list = append(list, pathcheck.Refusal{Client: c, Banned: len(dropsOf(clients.Beside(c.Addr))) == 0,
-				By: fmt.Sprintf("chain %q of %s table %q", drops[0].Chain, drops[0].Program, drops[0].Table)})
-		} else if gateway.IsBanned(c.Service.Addr(), c.Addr) {
-			list = append(list, pathcheck.Refusal{Client: c, Banned: true})
+		by := h.refuses(c.Addr, c.Service)
+		banned := by != "" && h.refuses(clients.Beside(c.Addr), c.Service) == ""
+		if !banned && !h.has(c.Addr) {
+			list = append(list, pathcheck.Admission{Client: c, RefusedBy: by})
 		}
 	}
-	return list
+	return restricted, list
+}
+
+func (h host) has(a netip.Addr) bool {
+	for _, list := range h.addrs {
+		if slices.ContainsFunc(list, func(p netip.Prefix) bool { return p.Addr() == a }) {
+			return true
+		}
+	}
+	return false
+}
+
+// refuses returns the chain that drops a client's SYN, or "". The zero address is one that no rule names.
+func (h host) refuses(from netip.Addr, to netip.AddrPort) string {
+	fate := h.rules.Follow(firewall.Packet{Hook: firewall.Input, In: h.dev(to.Addr()), Src: from, Dst: to.Addr(),
+		Proto: unix.IPPROTO_TCP, DPort: int(to.Port()), Flags: "syn", State: "new"}, h.addrs)
+	for _, d := range fate.Doubts {
+		if d.AllowList {
+			fate.Drops = append(fate.Drops, d.Drop)
+		}
+	}
+	for _, d := range fate.Drops {
+		if !strings.HasPrefix(d.Table, "quorate") && d.Table != h.ownTable { // those drop only while it is a backup
+			return fmt.Sprintf("chain %q of %s table %q", d.Chain, d.Program, d.Table) // the rule may have the address
+		}
+	}
+	return ""
 }

@@ -150,7 +150,7 @@ func locate(index int, vip netip.Addr) (source netip.Addr, owner *unix.SockaddrL
 		return source, nil, err
 	}
 	cachedGateway := hop != vip && entry.MAC != [6]byte{}
-	if entry.State == pathcheck.Absent && !cachedGateway {
+	if entry.Absent && !cachedGateway {
 		return source, nil, unresolved
 	}
 	owner = &unix.SockaddrLinklayer{Protocol: frame.Htons(unix.ETH_P_IP), Ifindex: index, Halen: 6}

@@ -3,13 +3,13 @@ package synprobe
 import (
 	"encoding/binary"
 	"errors"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
@@ -48,7 +48,7 @@ func Watch(w pathcheck.Watch) (clients.Window, error) {
 	all.Incomplete = parts[0].Incomplete || parts[1].Incomplete
 	err := errors.Join(errs[:]...)
 	if err == nil && len(all.Segments) > 0 {
-		all.Links, err = subnets()
+		all.Networks, err = networks(w.VIPs)
 	}
 	if err != nil {
 		return clients.Window{Began: all.Began, Ended: clock.Instant(), Incomplete: true}, err
@@ -56,15 +56,28 @@ func Watch(w pathcheck.Watch) (clients.Window, error) {
 	return all, nil
 }
 
-func subnets() (list []netip.Prefix, err error) {
-	addrs, err := net.InterfaceAddrs()
+// networks takes a bridge whose subnet has no VIP for that of the host's containers.
+func networks(vips []netip.Addr) (n clients.Networks, err error) {
+	addrs, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	if errors.Is(err, netlink.ErrDumpInterrupted) { // it has most entries
+		err = nil
+	}
+	bridges := map[int]bool{}
 	for _, a := range addrs {
-		if p, err := netip.ParsePrefix(a.String()); err == nil && !p.IsSingleIP() {
-			list = append(list, p.Masked())
+		p, _ := netip.ParsePrefix(a.IPNet.String())
+		n.Own = append(n.Own, netip.PrefixFrom(p.Addr(), p.Addr().BitLen()))
+		if p = p.Masked(); p.IsSingleIP() || slices.Contains(n.Links, p) {
+			continue
+		}
+		if _, known := bridges[a.LinkIndex]; !known {
+			link, err := netlink.LinkByIndex(a.LinkIndex)
+			bridges[a.LinkIndex] = err == nil && link.Type() == "bridge"
+		}
+		if n.Links = append(n.Links, p); bridges[a.LinkIndex] && !slices.ContainsFunc(vips, p.Contains) {
+			n.Own = append(n.Own, p)
 		}
 	}
-	slices.SortFunc(list, netip.Prefix.Compare)
-	return slices.Compact(list), err
+	return n, err
 }
 
 // capture watches the VIPs of one family. They are sorted.

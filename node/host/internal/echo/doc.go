@@ -1,0 +1,2 @@
+// Package echo sends pings that must not be fragmented.
+package echo
