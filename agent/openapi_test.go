@@ -46,8 +46,8 @@ const (
 )
 
 var operations = map[string]operation{
-	"GET /api/v1/node": {summary: "status of one director; works without cluster quorum",
-		out: api.NodeStatus{}},
+	"GET /api/v1/node": {summary: "status of one director; works without cluster quorum. With examine, it first runs its host checks",
+		query: "examine", out: api.NodeStatus{}},
 	"GET /api/v1/status": {summary: "cluster status, as shown by clusterctl status",
 		out: health.Status{}},
 	"GET /api/v1/me": {summary: "the caller's identity and role", out: api.Me{}},

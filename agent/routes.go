@@ -6,6 +6,7 @@ import (
 
 	"quorate/agent/internal/httpapi"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/overrides"
 	"quorate/api"
 )
 
@@ -14,7 +15,7 @@ import (
 func (s *Server) routes() []httpapi.Route {
 	return []httpapi.Route{
 		route("POST /api/v1/join", api.Anybody, s.members.HandleJoin),
-		route("GET /api/v1/node", api.Viewer, func(*http.Request) (any, error) { return s.nodeStatus(), nil }),
+		route("GET /api/v1/node", api.Viewer, s.handleNode),
 		route("GET /api/v1/me", api.Viewer, func(r *http.Request) (any, error) {
 			return api.Me{Name: s.auth.Author(r, ""), Role: httpreq.Role(r), Members: s.self.Members()}, nil
 		}),
@@ -97,4 +98,11 @@ func handleOpenAPI(*http.Request) (any, error) {
 
 func route(pattern string, needs api.Role, serve func(*http.Request) (any, error)) httpapi.Route {
 	return httpapi.Route{Pattern: pattern, Needs: needs, Serve: serve}
+}
+
+func (s *Server) handleNode(r *http.Request) (any, error) {
+	if r.URL.Query().Has(overrides.ExamineQuery) {
+		s.workers.ExamineHost(r.Context())
+	}
+	return s.nodeStatus(), nil
 }

@@ -35,6 +35,7 @@ func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
 	go func() { status <- s.Fleet.Status(ctx) }()
 	onlyVotes := s.Fleet.Own().Store.Self.Witness || statedir.Unfinished(s.Self.Dir).Leaves
 	witness := onlyVotes && !s.Workers.Has(workers.Checker)
+	s.Workers.ExamineHost(ctx) // for the conditions about certificates
 	scripts := make(chan []doctor.Finding, 1)
 	if !witness && s.Fleet.Own().Standalone == "" {
 		go func() { scripts <- s.Scripts(ctx) }()

@@ -108,6 +108,7 @@ func (s *Service) moveLocal(ctx context.Context, req api.MoveRequest, o node.VIP
 			WithHint("clusterctl status shows how to rejoin")
 	}
 	all := s.directors(ctx)
+	s.examine(ctx, req, all)
 	all.Orders = s.localOverrides().VIPOrders(s.VIPs())
 	_, moves, err := plan(all, req, o)
 	if no := (*directors.Refusal)(nil); errors.As(err, &no) {

@@ -91,6 +91,7 @@ func awaitsFirstAdvert(all directors.All) bool {
 func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveRequest,
 	o node.VIPOrder) (answer api.MoveAnswer, err error) {
 	all := s.directors(ctx)
+	s.examine(ctx, req, all)
 	for began := time.Now(); ; {
 		list, rev, err := Read[node.VIPOrder](ctx, st, cluster.KeyVIPOrders)
 		if err != nil && !errors.Is(err, errInvalid) {
