@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"al.essio.dev/pkg/shellescape"
@@ -126,37 +127,36 @@ func (s *Status) blame(p *Problem, c claim, cs []claim) {
 
 // markUnfit keeps directors that could not serve from being shown as ready, or as next in line.
 func (s *Status) markUnfit(reports []Report) {
-	someHaveIPVS := slices.ContainsFunc(reports, func(r Report) bool {
-		return r.Status != nil && len(r.Status.Instances) > 0 && !knows(r.Status, node.EventIPVSMissing, "")
-	})
-	unfit := map[[2]string]Code{} // by director, and by instance or ""
-	for _, p := range s.Problems {
-		for _, k := range p.Keys() {
-			switch {
-			case p.Verdict == Healthy:
-			case k.Code == problem.CrashLoop && k.Case == "vrrp", p.Kind == node.EventIPVSMissing && someHaveIPVS:
-				unfit[[2]string{k.Director}] = k.Code
-			case p.Kind == node.EventVRRPMute, k.Code == problem.Fault && p.Cause.Reasons != nil:
-				unfit[[2]string{k.Director, k.Subject}] = k.Code
-			}
-		}
-	}
 	directors := directorsOf(reports)
-	s.bars = unfit
 	for k := range s.VIPs {
 		l := &s.VIPs[k]
 		if k == 0 || s.VIPs[k-1].Instance != l.Instance { // the lines of an instance share Next
 			s.rankCandidates(l, directors)
 		}
 	}
+	all := slices.Collect(maps.Values(directors))
 	for k := range s.Nodes {
 		n := &s.Nodes[k]
-		if n.State == "ready" && len(n.Instances) > 0 && !slices.ContainsFunc(n.Instances, func(in node.InstanceStatus) bool {
-			failsCheck := in.State == "BACKUP" && directors[n.Name].FailedCheck(in).Name != ""
-			return s.barred(n.Name, in.Name) == "" && !failsCheck &&
-				(in.State != "FAULT" || in.Standby != "" || in.Reason != "sync-group" || n.Masters+n.Backups > 0)
-		}) {
+		canServe := func(in node.InstanceStatus) bool {
+			d := forecast.Judge(directors[n.Name], forecast.Director{}, all, in.Name)
+			failsCheck := in.State == "BACKUP" && d.FailedCheck(in).Name != ""
+			return defectCode(d) == "" && !failsCheck && !s.hasFault(n, in)
+		}
+		if n.State == "ready" && len(n.Instances) > 0 && !slices.ContainsFunc(n.Instances, canServe) {
 			n.State, n.Error = "impaired", "it cannot serve any VIP"
 		}
 	}
+}
+
+// hasFault reports whether an instance is in FAULT for a known cause, or with its sync group on a director
+// that has no other instance left.
+func (s *Status) hasFault(n *NodeLine, in node.InstanceStatus) bool {
+	if in.State != "FAULT" {
+		return false
+	}
+	hasCause := func(p Problem) bool {
+		return p.Code == problem.Fault && p.Subject == in.Name && p.Concerns(n.Name) && p.Cause.Reasons != nil
+	}
+	followsGroup := in.Standby == "" && in.Reason == "sync-group"
+	return followsGroup && n.Masters+n.Backups == 0 || slices.ContainsFunc(s.Problems, hasCause)
 }

@@ -153,7 +153,6 @@ func wasUndone(reports []Report, instance string) bool {
 
 // mergeFailingOwners recommends a failover for a finding of an owner, if a backup without it could serve. The owner
 // has made the finding critical if it sees clients fail. One that stands for unseen clients becomes critical here.
-// It must follow markUnfit.
 func (s *Status) mergeFailingOwners(reports []Report) {
 	instances := map[[2]string]*node.InstanceStatus{} // by director and name
 	for _, r := range reports {
@@ -188,7 +187,7 @@ func (s *Status) mergeFailingOwners(reports []Report) {
 			if p.Case == fitness.Clients && !s.servedBy(p.Subject, l.Instance) {
 				continue
 			}
-			line := slices.DeleteFunc(s.successors(l, directors), func(c forecast.Successor) bool {
+			line := slices.DeleteFunc(l.successors(directors), func(c forecast.Successor) bool {
 				return c.Fitness.Verdict != fitness.Fit || fails(c.Name, l.Instance)
 			})
 			to, found := forecast.Spare(line)

@@ -20,8 +20,11 @@ func (r Report) director() forecast.Director {
 		return forecast.Director{}
 	}
 	local := r.Status.Local
+	crashes := func(w api.WorkerStatus) bool { return w.Worker == "vrrp" && w.Crashes() }
 	return forecast.Director{Name: r.Member.Name, Instances: r.Status.Instances, Trackers: r.Status.Trackers,
-		Local: local != nil && (local.Config != nil || len(local.Servers) > 0)}
+		Conditions: r.Status.Conditions, Orders: r.Status.Orders,
+		Crashing: slices.ContainsFunc(r.Status.Workers, crashes),
+		Local:    local != nil && (local.Config != nil || len(local.Servers) > 0)}
 }
 
 // unfitCode returns the problem that is nearest to a reason.
@@ -71,45 +74,54 @@ func directorsOf(reports []Report) map[string]forecast.Director {
 	return directors
 }
 
-// successors returns the candidates of a VIP in the order in which a drain would choose them, without those that a
-// problem keeps from owning it at all.
-func (s *Status) successors(l VIPLine, directors map[string]forecast.Director) []forecast.Successor {
+// successors returns the backups of a VIP in the order in which a drain would choose them.
+func (l VIPLine) successors(directors map[string]forecast.Director) []forecast.Successor {
 	var backups []forecast.Director
 	for _, c := range l.Next {
-		if c.State == "BACKUP" && s.barred(c.Node, l.Instance) == "" {
+		if c.State == "BACKUP" {
 			backups = append(backups, directors[c.Node])
 		}
 	}
 	return forecast.Successors(directors[l.Owner], backups, l.Instance)
 }
 
-func (s *Status) barred(director, instance string) Code {
-	return cmp.Or(s.bars[[2]string{director}], s.bars[[2]string{director, instance}])
+// defectCode returns the problem that keeps a director from serving an instance in any case, or "".
+func defectCode(d forecast.Successor) Code {
+	switch {
+	case d.Has(forecast.NoIPVS):
+		return Code(node.EventIPVSMissing)
+	case d.Has(forecast.Crashing):
+		return problem.CrashLoop
+	case d.Has(forecast.Mute):
+		return Code(node.EventVRRPMute)
+	}
+	return ""
 }
 
 // rankCandidates judges the backups of a VIP, and puts them in order.
 func (s *Status) rankCandidates(l *VIPLine, directors map[string]forecast.Director) {
-	line := s.successors(*l, directors)
+	line := l.successors(directors)
 	place := func(c Candidate) int {
 		return slices.IndexFunc(line, func(d forecast.Successor) bool { return d.Name == c.Node })
 	}
-	var backups []forecast.Director
+	var heirs []forecast.Director
 	for k := range l.Next {
 		c := &l.Next[k]
 		if c.State != "BACKUP" {
 			continue
 		}
-		c.Fitness = forecast.Fitness(directors[c.Node], directors[l.Owner], l.Instance)
-		c.Unfit = cmp.Or(s.barred(c.Node, l.Instance), unfitCode(c.Fitness))
-		if at := place(*c); at >= 0 {
-			backups = append(backups, line[at].Director)
-			if line[at].Bar == forecast.Suspected {
-				c.Unfit = cmp.Or(c.Unfit, Code(node.EventVRRPHealing))
-			}
+		d := line[place(*c)]
+		c.Fitness, c.Unfit = d.Fitness, cmp.Or(defectCode(d), unfitCode(d.Fitness))
+		if d.Has(forecast.Suspected) {
+			c.Unfit = cmp.Or(c.Unfit, Code(node.EventVRRPHealing))
+		}
+		if defectCode(d) == "" {
+			heirs = append(heirs, d.Director)
 		}
 	}
-	if len(line) > 1 && l.Owner != "" && !line[0].Bar.IsFinal() {
-		s.checkHeir(l.Instance, directors[l.Owner], forecast.ByPriority(backups, l.Instance)[0], line[0].Director)
+	if len(heirs) > 1 && l.Owner != "" && !line[0].Bar.IsFinal() && defectCode(line[0]) == "" {
+		elected := forecast.ByPriority(heirs, l.Instance)[0]
+		s.checkHeir(l.Instance, directors[l.Owner], elected, line[0].Director)
 	}
 	slices.SortStableFunc(l.Next, func(a, b Candidate) int {
 		return cmp.Or(api.CompareBool(place(a) < 0, place(b) < 0), cmp.Compare(place(a), place(b)))

@@ -60,8 +60,6 @@ type Status struct {
 	// unleased says why there is no majority, without which takeover quorum has nobody own an
 	// address; its Todo is the way to one.
 	unleased *Problem
-	// bars has what keeps a director from owning an instance, or with "" any.
-	bars map[[2]string]Code
 	// why the etcd is of no use to From, and the remedy if its credentials are the cause
 	etcdError, etcdTodo string
 }

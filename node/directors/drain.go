@@ -47,10 +47,7 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
 		if to != "" {
-			if err := d.checkSuspect(in.Name, to); err != nil {
-				return nil, nil, err
-			}
-			if m, err = d.move(in.Name, from.Name, to); err != nil {
+			if m, err = d.move(in.Name, from.Name, to, false); err != nil {
 				return nil, nil, d.suggestShared(err, in, o)
 			}
 			_, handed := All{List: d.List, Orders: orders}.healing(in.Name) // that override outlasts the drain
@@ -104,7 +101,7 @@ func (d All) suggestShared(err error, in node.InstanceStatus, drain node.VIPOrde
 	var no *Refusal
 	if backups, _ := d.backups(claim{drain.Node, in}); drain.Local && errors.As(err, &no) && len(backups) > 1 {
 		fittest := backups[0]
-		if !forecast.Fitness(fittest, d.status(drain.Node), in.Name).FailsClients() {
+		if _, err := d.move(in.Name, drain.Node, fittest.Name, false); err == nil {
 			no.Todo = "with quorum, a drain without --local chooses " + fittest.Name + ". Otherwise, " + no.Todo
 		}
 	}
@@ -116,22 +113,41 @@ func steers(o, drain node.VIPOrder) bool {
 	return !o.Drains() && o.Time.Equal(drain.Time) && o.Until.Equal(drain.Time.Add(steerFor))
 }
 
-// move describes a planned move. Unless the operator insists, it refuses a new owner that would fail clients.
-func (d All) move(instance, from, to string) (Move, error) {
-	owner, successor := d.status(from), d.status(to)
-	in := successor.Instance(instance)
+// move describes a move, unless the new owner has a bar against which the operator must insist. An
+// automatic move may return to a suspected director, because it has other evidence.
+func (d All) move(instance, from, to string, automatic bool) (Move, error) {
+	s := forecast.Judge(d.status(to), d.status(from), d.statuses(), instance)
+	in := s.Instance(instance)
 	m := Move{Instance: instance, VIPs: in.VIPs, From: from, To: to, Lowered: in.Lowered,
 		Back: from != "" && d.settles(to, instance, endsWith(from)).Name == from}
-	answer := forecast.Fitness(successor, owner, instance)
-	if answer.FailsClients() && !d.Insist && in.State != vrrp.Master.String() {
-		return m, refuse("to see what to fix, run clusterctl status and clusterctl doctor "+shellescape.Quote(to)+
-			". To move the VIP anyway, add --force", "%s would fail clients of %s that %s serves: it %v",
-			to, instance, from, answer)
+	if s.Fitness.Verdict == fitness.Unfit {
+		m.Unfit = s.Fitness.String()
 	}
-	if answer.Verdict == fitness.Unfit {
-		m.Unfit = answer.String()
+	const anyway = ". To move the VIP anyway, add --force"
+	examine := "to see what to fix, run clusterctl status and clusterctl doctor " + shellescape.Quote(to)
+	switch {
+	case d.Insist:
+	case s.Has(forecast.Suspected) && !automatic:
+		o, _ := d.healing(instance)
+		undo := "once " + to + " is repaired: clusterctl failover --undo " + shellescape.Quote(instance)
+		return m, refuse(undo+anyway, "%s has failed the clients of %s, which was %v", to, instance, o)
+	case in.State == vrrp.Master.String(): // the drain only ends a split brain
+	case s.Has(forecast.Unserving):
+		return m, refuse(examine+anyway, "%s would fail clients of %s that %s serves: it %v",
+			to, instance, from, s.Fitness)
+	case s.Has(forecast.NoIPVS):
+		return m, refuse(examine+anyway, "%s would fail clients of %s: it has no IPVS", to, instance)
+	case s.Has(forecast.Crashing):
+		return m, refuse(examine+anyway, "%s would lose %s: its vrrp worker keeps crashing", to, instance)
 	}
 	return m, nil
+}
+
+func (d All) statuses() (all []forecast.Director) {
+	for _, x := range d.List {
+		all = append(all, d.status(x.Name))
+	}
+	return all
 }
 
 // endsWith selects the overrides that are over when a planned move away from a director is undone.

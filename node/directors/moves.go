@@ -25,6 +25,8 @@ type One struct {
 	BGP       *announce.Status // nil without a bgp block, or if it is not known
 	// DrainedLocally says that it was drained with --local.
 	DrainedLocally bool
+	Conditions     []node.Condition
+	Crashing       bool // its vrrp worker keeps crashing
 }
 
 // All are all of a cluster, with the orders that count now.
@@ -96,11 +98,6 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 	if err := d.fit(o.Node, owner); err != nil {
 		return nil, nil, err
 	}
-	if o.Replaces == "" { // the cluster's own moves have other evidence
-		if err := d.checkSuspect(in, o.Node); err != nil {
-			return nil, nil, err
-		}
-	}
 	o.Instance, o.Priority = in, 0
 	moves := []Move{}
 	to, _ := d.director(o.Node)
@@ -115,7 +112,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 				o.Node,
 				x.Name, vrrp.PriorityOwner-1)
 		}
-		m, err := d.move(x.Name, owner.node, o.Node)
+		m, err := d.move(x.Name, owner.node, o.Node, o.Replaces != "")
 		if err != nil {
 			return nil, nil, err
 		}
@@ -156,7 +153,8 @@ func (d All) Failback(name string) ([]node.VIPOrder, []Move, error) {
 }
 
 func (x One) status() forecast.Director {
-	return forecast.Director{Name: x.Name, Instances: x.Instances, Trackers: x.Trackers, Local: x.Local}
+	return forecast.Director{Name: x.Name, Instances: x.Instances, Trackers: x.Trackers, Local: x.Local,
+		Conditions: x.Conditions, Crashing: x.Crashing}
 }
 
 // status returns a zero Director for a router that is no member.
@@ -166,7 +164,7 @@ func (d All) status(name string) forecast.Director {
 		return forecast.Director{}
 	}
 	s := d.List[at].status()
-	s.Instances = slices.Clone(s.Instances)
+	s.Instances, s.Orders = slices.Clone(s.Instances), d.Orders
 	for k := range s.Instances { // a failover that it has not reported yet
 		in, about := &s.Instances[k], d.about(s.Instances[k].Name)
 		if at := slices.IndexFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && about(o) }); at >= 0 {
@@ -320,15 +318,13 @@ func (d All) fit(name string, owner claim) error {
 
 // successors judges the other directors. The stored overrides count, whether or not a director has reported them.
 func (d All) successors(owner claim) []forecast.Successor {
-	var all []forecast.Director
-	for _, x := range d.List {
-		s := d.status(x.Name)
-		if in := s.Instance(owner.in.Name); in != nil && d.drained(x.Name, *in) {
-			in.Order = &node.VIPOrder{Node: x.Name}
+	all := d.statuses()
+	for _, s := range all {
+		if in := s.Instance(owner.in.Name); in != nil && d.drained(s.Name, *in) {
+			in.Order = &node.VIPOrder{Node: s.Name}
 		} else if in != nil && in.Order != nil && !slices.ContainsFunc(d.Orders, in.Order.Same) {
 			in.Order = nil
 		}
-		all = append(all, s)
 	}
 	at := slices.IndexFunc(all, func(s forecast.Director) bool { return s.Name == owner.node })
 	if at >= 0 {
@@ -366,9 +362,11 @@ func describeBar(s forecast.Successor, owner node.InstanceStatus) string {
 		return "is in state " + in.State + strings.TrimSuffix(" ("+in.Detail+")", " ()")
 	case forecast.Deaf:
 		return fmt.Sprintf("does not receive adverts from %v, so a failover would cause split brain", owner.Source)
-	case forecast.NoBar, forecast.Suspected, forecast.Unserving, forecast.FailsCheck:
+	case forecast.Mute:
+		return "sends adverts that do not get through, so a failover would cause split brain"
+	default: // an operator can insist, see All.move
+		return ""
 	}
-	return ""
 }
 
 // backups returns the directors that could take an instance from its owner, the best first, and why the others cannot.

@@ -3,8 +3,6 @@ package directors
 import (
 	"slices"
 
-	"al.essio.dev/pkg/shellescape"
-
 	"quorate/internal/rules/forecast"
 	"quorate/node"
 )
@@ -20,15 +18,6 @@ func (d All) healing(instance string) (_ node.VIPOrder, is bool) {
 		return node.VIPOrder{}, false
 	}
 	return d.Orders[at], true
-}
-
-// checkSuspect refuses an operator's move to that director.
-func (d All) checkSuspect(instance, to string) error {
-	if o, is := d.healing(instance); is && o.Replaces == to && !d.Insist {
-		return refuse("once "+to+" is repaired: clusterctl failover --undo "+shellescape.Quote(instance)+
-			". To move the VIP anyway, add --force", "%s has failed the clients of %s, which was %v", to, instance, o)
-	}
-	return nil
 }
 
 // handOn gives the automatic failover of a drained director's instance to its successor. Otherwise the director that has

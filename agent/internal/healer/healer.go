@@ -119,7 +119,7 @@ func (s *Service) others() []cluster.Member {
 }
 
 func reportOf(name string, st *api.NodeStatus) heal.Report {
-	r := heal.Report{One: overrides.Director(name, st), Time: st.Time, Probes: st.Probes, Conditions: st.Conditions}
+	r := heal.Report{One: overrides.Director(name, st), Time: st.Time, Probes: st.Probes}
 	if !slices.ContainsFunc(st.Workers, func(w api.WorkerStatus) bool { return !w.Alive || w.Reported != st.Generation.Saved }) {
 		r.Generation = st.Generation.Saved
 	}

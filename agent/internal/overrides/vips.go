@@ -230,6 +230,10 @@ func Director(name string, st *api.NodeStatus) directors.One {
 	if st != nil && st.Electing() {
 		x.Instances, x.Trackers = st.Instances, st.Trackers
 	}
+	if st != nil {
+		crashes := func(w api.WorkerStatus) bool { return w.Worker == "vrrp" && w.Crashes() }
+		x.Conditions, x.Crashing = st.Conditions, slices.ContainsFunc(st.Workers, crashes)
+	}
 	return x
 }
 

@@ -15,6 +15,10 @@ type Director struct {
 	Instances []node.InstanceStatus
 	Trackers  []node.TrackerStatus
 	Local     bool // it runs local changes that affect its clients
+	// Only Judge and Successors need the rest.
+	Conditions []node.Condition
+	Orders     []node.VIPOrder // the stored overrides
+	Crashing   bool            // its vrrp worker keeps crashing
 }
 
 // Instance returns the status of an instance, or nil.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/forecast"
 	"quorate/node"
 	"quorate/node/directors"
 )
@@ -15,7 +16,6 @@ type Report struct {
 	// Generation is the configuration that all its workers run. It is 0 if they differ, or if one is not alive.
 	Generation int64
 	Probes     []fitness.Probe
-	Conditions []node.Condition
 }
 
 // Event is an input of the Machine.
@@ -32,6 +32,13 @@ type Look struct {
 type Heard struct {
 	Report
 	AskedAt time.Duration
+}
+
+// candidate returns what forecast.Judge needs of a director.
+func (h Heard) candidate(orders []node.VIPOrder) forecast.Director {
+	d := h.status()
+	d.Conditions, d.Crashing, d.Orders = h.Conditions, h.Crashing, orders
+	return d
 }
 
 // Alarm is another director's Raise.

@@ -82,17 +82,16 @@ func (m *Machine) mayReplace(u *unit, owner Heard) bool {
 	return isSuccessor(m.own, owner, u.name(), u.wasSynced) && (u.unfitAt == 0 || m.now-u.unfitAt >= recoveredFor)
 }
 
-// isSuccessor reports whether a backup has no fault of its host or checks, and would serve as well as the owner.
-// An owner that loses packets cannot keep its connections confirmed, so then it is enough that they were.
+// isSuccessor reports whether a backup has no bar, not even a fault that the owner shares, and is known to
+// serve as well. An owner that loses packets cannot keep its connections confirmed, so then it is enough that
+// they were. takeOver decides when a suspected director may return, so the overrides are left out.
 func isSuccessor(backup, owner Heard, instance string, wasSynced bool) bool {
-	in := backup.status().Instance(instance)
-	if in.Fitness == nil || in.Order != nil && in.Order.Drains() {
-		return false
-	}
-	answer := forecast.Fitness(backup.status(), owner.status(), instance)
+	s := forecast.Judge(backup.candidate(nil), owner.candidate(nil), nil, instance)
+	own := s.Instance(instance).Fitness
+	faultless := own != nil && own.Host.Len() == 0 && own.Check == ""
 	lossy := fitness.MayLosePackets(owner.status().Instance(instance).Fitness)
-	excused := lossy && wasSynced && answer.Reason == fitness.SyncUnconfirmed
-	return in.Fitness.Host.Len() == 0 && in.Fitness.Check == "" && (answer.Verdict == fitness.Fit || excused)
+	excused := lossy && wasSynced && s.Fitness.Reason == fitness.SyncUnconfirmed
+	return s.Bar == forecast.NoBar && faultless && (s.Fitness.Verdict == fitness.Fit || excused)
 }
 
 // turn returns how many backups come before this director.
@@ -100,11 +99,11 @@ func (m *Machine) turn(u *unit, owner Heard) int {
 	var backups []forecast.Director
 	for _, h := range m.witnesses(u) {
 		if isSuccessor(h, owner, u.name(), true) {
-			backups = append(backups, h.status())
+			backups = append(backups, h.candidate(m.orders))
 		}
 	}
 	slices.SortFunc(backups, func(a, b forecast.Director) int { return strings.Compare(a.Name, b.Name) }) // the same on all
-	line := forecast.Successors(owner.status(), backups, u.name())
+	line := forecast.Successors(owner.candidate(m.orders), backups, u.name())
 	return max(0, slices.IndexFunc(line, func(s forecast.Successor) bool { return s.Name == m.own.Name }))
 }
 

@@ -11,7 +11,7 @@ func TestLossExcusesUnconfirmedSync(t *testing.T) {
 	director := func(sync fitness.Sync, findings ...string) (h Heard) {
 		facts := &fitness.Facts{Sync: sync}
 		facts.Host.Add(findings...)
-		h.Instances = []node.InstanceStatus{{Name: "VI_1", Fitness: facts}}
+		h.Instances = []node.InstanceStatus{{Name: "VI_1", State: "BACKUP", Fitness: facts}}
 		return h
 	}
 	for _, c := range []struct {
