@@ -61,6 +61,12 @@ func (d Delivery) apply(i *Instance) {
 		}
 		i.setFailure("")
 	case d.Failure == "" || i.state != Master:
+	case s.failure != "" && !i.hearsAdverts(): // there is no advert to learn the priority or interval from
+		i.sendStop()
+		i.masterPrio = i.prio // 0 would mean that it leaves
+		i.stepDown(d.Peer, ReasonMute, fmt.Sprintf(
+			"this host can neither send adverts (%s) nor receive them, and %v is MASTER too",
+			s.failure, d.Peer))
 	case s.failure != "":
 		i.masterPrio = s.otherPrio
 		i.yieldUnheard(d.Peer, s.otherPrio)
@@ -74,6 +80,10 @@ func (d Delivery) apply(i *Instance) {
 			"%v (priority %d) does not receive this host's adverts and is also MASTER. This host steps "+
 				"down to end the split brain", d.Peer, s.otherPrio))
 	}
+}
+
+func (i *Instance) hearsAdverts() bool {
+	return i.advertHeard.on && i.now-i.advertHeard.at <= i.MasterDownInterval()
 }
 
 func (i *Instance) setFailure(why string) {
