@@ -88,7 +88,8 @@ func (i *instance) input(e *Elector) policy.Input {
 		Now:      e.now,
 		Settings: i.own.settings,
 		Router: policy.Router{State: i.m.State(), Priority: i.m.Priority(), HasMaster: i.m.Master().IsValid(),
-			MasterPriority: i.m.MasterPriority()},
+			MasterPriority: i.m.MasterPriority(), Replaced: i.isReplaced(),
+			CannotSend: i.m.SendFailure() != "" && !i.m.Undelivered()},
 		Director: policy.Director{CrashLoop: e.crashLoop.on, UnconfirmedSince: e.sync.since,
 			PushStaged: e.generations.Staged != nil},
 		Contest:     i.contest(e),
@@ -102,6 +103,12 @@ func (i *instance) input(e *Elector) policy.Input {
 		Unconfirmed: i.own.unconfirmed,
 		Keepalived:  i.awaitsKeepalived(e),
 	}
+}
+
+// isReplaced implements policy.Router.Replaced.
+func (i *instance) isReplaced() bool {
+	steppedDown := i.m.State() == vrrp.Backup && i.tenure.Ended > 0 && i.tenure.Ended == i.last.at
+	return steppedDown && i.rx.at <= i.last.at
 }
 
 // constrain hands a decision to the protocol. Its priority is applied by evaluate, which runs whenever

@@ -21,7 +21,7 @@ func (e *Elector) Testify(now time.Duration, q event.PeerQuery) event.PeerReply 
 		if i.peers.Answer(now, q, &r); r.Hears && q.Seek && q.Addr == i.first() {
 			r.Seen = i.observations(now)
 		}
-		if r.Owns {
+		if r.Owns || q.Of != "" && i.m.State() == vrrp.Master {
 			r.Fitness = new(i.fitness(e))
 		}
 	}

@@ -128,7 +128,7 @@ type PeerReply struct {
 	Was   *Tenure          `json:"was,omitempty"`
 	// Missed says that the master does not answer this director either.
 	Missed bool `json:"missed,omitempty"`
-	// Fitness comes with Owns, unless the director runs an older release.
+	// Fitness comes with Owns, and from any master that is the only one asked. Older releases may omit it.
 	Fitness *fitness.Facts `json:"fitness,omitempty"`
 }
 

@@ -95,6 +95,9 @@ func (p *Instance) confirmReply(now time.Duration, c *confirmation, r event.Peer
 		if c.owns, c.resigns, c.age = r.Owns, r.Resigns, max(r.Age, 0); c.owns {
 			c.priority = r.Priority
 		}
+		if _, current := p.missed(c); current {
+			p.reportUnpinged(now, c, r)
+		}
 		p.acceptMasterReply(now, c)
 	} else if !slices.ContainsFunc(c.replies, func(o event.PeerReply) bool { return o.From == r.From }) &&
 		slices.ContainsFunc(others, func(n event.Neighbour) bool { return n.Name == r.From }) {
@@ -162,7 +165,20 @@ func (p *Instance) Verify(now time.Duration, src netip.Addr, priority uint8) {
 func (p *Instance) verifyReply(now time.Duration, r event.PeerReply) {
 	if c := &p.better; r.From == c.name {
 		c.owns, c.priority = r.Owns, cmp.Or(r.Priority, c.priority) // the claim may have been delayed
+		if now-c.asked <= p.Interval {
+			p.reportUnpinged(now, c, r)
+		}
 		p.acceptBetterMaster(now)
+	}
+}
+
+// reportUnpinged passes on a master's own reply if it has come before the answer to the ping. A master that
+// wants to leave is no successor.
+func (p *Instance) reportUnpinged(now time.Duration, c *confirmation, r event.PeerReply) {
+	stays := r.Owns && !r.Resigns
+	if stays && !c.pinged && r.Fitness != nil {
+		p.report(MasterUnpinged{Master: c.addr, Priority: r.Priority, Age: now - c.asked + max(r.Age, 0),
+			Fitness: r.Fitness, Evidence: c.evidence()})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"quorate/internal/rules/fitness"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -16,7 +17,8 @@ type worseMaster struct {
 	first, last time.Duration // its adverts
 
 	askedTwice bool
-	denied     time.Duration // its first reply that it does not hear this director
+	denied     time.Duration  // its first reply that it does not hear this director
+	fitness    *fitness.Facts // by its last such reply
 
 	polled     time.Duration // the last PollDelivery
 	hear, miss int           // the replies to it, without this master's
@@ -75,9 +77,10 @@ func (p *Instance) deliveryReply(now time.Duration, r event.PeerReply) {
 	p.view.cancel(&p.open[AskDelivery])
 	if p.hears(r) {
 		w.unheard = false
-		p.report(Delivered{w.src, true})
+		p.report(Delivered{Peer: w.src, Yes: true})
 		return
 	}
+	w.fitness = r.Fitness
 	if w.denied == 0 {
 		w.denied = now
 	}
@@ -115,7 +118,11 @@ func (p *Instance) AwaitsAnnouncement(now time.Duration) bool {
 // Announced ends that wait: src, which does not receive this director's adverts, has announced the VIPs.
 func (p *Instance) Announced(src netip.Addr) {
 	p.worse.unheard = false
-	p.report(Delivered{src, false})
+	f := Delivered{Peer: src}
+	if w := &p.worse; w.src == src {
+		f.Member, f.For, f.Fitness = w.name, w.last-w.first, w.fitness
+	}
+	p.report(f)
 }
 
 // WorseMaster returns the director that CheckDelivery last asked.

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"quorate/internal/rules/fitness"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -49,6 +50,16 @@ type BetterMaster struct {
 	Case     vrrp.Case
 }
 
+// MasterUnpinged says that a member confirms that it is master, although its adverts do not arrive, and that
+// it has not answered the ping so far. A MasterAlive or BetterMaster follows if it does.
+type MasterUnpinged struct {
+	Master   netip.Addr
+	Priority uint8
+	Age      time.Duration // of its last advert
+	Fitness  *fitness.Facts
+	Evidence string
+}
+
 // LeaseRequested says that a member would be master if it had this director's lease.
 type LeaseRequested struct {
 	Member   string
@@ -60,6 +71,10 @@ type LeaseRequested struct {
 type Delivered struct {
 	Peer netip.Addr
 	Yes  bool
+	// The rest is set only without Yes.
+	Member  string
+	For     time.Duration  // since Peer's first advert as a second master
+	Fitness *fitness.Facts // Peer's; nil if it has not replied, or runs an older release
 }
 
 // SendFailed says why this host could not send an advert. An empty Why means that it can again.
@@ -79,6 +94,7 @@ func (MasterSilent) finding()      {}
 func (MasterUnreachable) finding() {}
 func (AdvertDropped) finding()     {}
 func (BetterMaster) finding()      {}
+func (MasterUnpinged) finding()    {}
 func (LeaseRequested) finding()    {}
 func (Delivered) finding()         {}
 func (SendFailed) finding()        {}

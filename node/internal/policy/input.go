@@ -59,6 +59,8 @@ type Router struct {
 	Priority       uint8
 	HasMaster      bool
 	MasterPriority uint8
+	CannotSend     bool // its adverts do not leave this host
+	Replaced       bool // it has stepped down from MASTER to BACKUP, and has received no advert since
 }
 
 // Director is the state of this director as a whole.

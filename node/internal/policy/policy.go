@@ -241,11 +241,17 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 			return vrrp.ExtendTimer{Master: f.Master, Age: f.Age, Evidence: f.Evidence}
 		}
 	case peers.AdvertDropped:
-		if in.Settings.AskPeers && in.Router.State == vrrp.Backup && f.Priority != vrrp.PriorityStop &&
-			(in.Router.HasMaster || f.Priority >= in.Router.Priority) && !in.preempts(f.Priority) {
+		listens := in.Settings.AskPeers && in.Router.State == vrrp.Backup && f.Priority != vrrp.PriorityStop
+		follows := (in.Router.HasMaster || f.Priority >= in.Router.Priority) && !in.preempts(f.Priority)
+		if listens && (follows || in.isShutIn()) {
 			return vrrp.ExtendTimer{Master: f.Sender, Evidence: f.Evidence}
 		}
+	case peers.MasterUnpinged:
+		return in.giveWay(f)
 	case peers.BetterMaster:
+		if in.isShutIn() && in.Router.State == vrrp.Master && f.Priority != vrrp.PriorityStop {
+			return vrrp.Delivery{Peer: f.Master, Failure: f.Evidence} // a mute master yields at any priority
+		}
 		return vrrp.YieldTo{Master: f.Master, Priority: f.Priority, Evidence: f.Evidence, Case: f.Case}
 	case peers.LeaseRequested:
 		// At equal priority the holder stays, and the other director follows its next advert.
@@ -258,6 +264,9 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 	case peers.Delivered:
 		if f.Yes {
 			return vrrp.Delivery{Peer: f.Peer}
+		}
+		if in.outlasts(f) {
+			return nil
 		}
 		return vrrp.Delivery{Peer: f.Peer, Failure: fmt.Sprintf("%v does not receive them", f.Peer)}
 	case peers.PeerYielded:

@@ -113,6 +113,23 @@ func requested(p uint8) fact {
 	return found(peers.LeaseRequested{Member: "d2", Source: peer, Priority: p})
 }
 
+var (
+	hostFails = fitness.Facts{Host: someName}
+	healing   = event.VIPOrder{Node: "d1", Instance: "A", Priority: 151, Replaces: "d2"}
+)
+
+func hostFault(in *Input)  { in.Contest.Own.Host = someName }
+func cannotSend(in *Input) { in.Router.CannotSend = true }
+func replaced(in *Input)   { in.Router.Replaced = true }
+
+func deafPeer(since time.Duration, f *fitness.Facts) fact {
+	return found(peers.Delivered{Peer: peer, Member: "d2", For: since, Fitness: f})
+}
+
+func unpinged(f fitness.Facts) fact {
+	return found(peers.MasterUnpinged{Master: peer, Priority: 151, Fitness: &f})
+}
+
 // TestPrecedence lists every rule, and every pair of rules where one overrides the other. want shows
 // how the decision differs from plain VRRP.
 func TestPrecedence(t *testing.T) {
@@ -122,6 +139,9 @@ func TestPrecedence(t *testing.T) {
 		unsynced = "no preempt: this director has not finished its initial connection sync"
 		lost     = "dropped from the cluster by clusterctl recover, as reported by d2"
 		drained  = "resign: drained by alice; priority 1"
+
+		faulty      = "no preempt: this director would drop client traffic (doctor's check x fails)"
+		undelivered = "delivery: 10.0.0.2 does not receive them"
 	)
 	for _, tt := range []struct {
 		rule  string
@@ -268,6 +288,36 @@ func TestPrecedence(t *testing.T) {
 		{"adverts not delivered", []fact{master, found(peers.Delivered{Peer: peer})}, "delivery: 10.0.0.2 does not receive them"},
 		{"adverts delivered", []fact{found(peers.Delivered{Peer: peer, Yes: true})}, "delivery: ok"},
 		{"peer has yielded", []fact{master, found(peers.PeerYielded{Peer: peer})}, "announce again"},
+
+		// 9. A master that is deaf because of a fault that fails its clients too.
+		{"a deaf master that fails clients", []fact{master, deafPeer(time.Hour, &hostFails)}, ""},
+		{"a sound deaf master", []fact{master, deafPeer(0, &fitness.Facts{})}, undelivered},
+		{"a deaf master of an older release", []fact{master, deafPeer(0, nil)}, undelivered},
+		{"both fail clients", []fact{master, hostFault, deafPeer(0, &hostFails)},
+			faulty + "; " + undelivered},
+		{"a failed send over a faulty master", []fact{master, cannotSend, deafPeer(0, &hostFails)},
+			undelivered},
+		{"a replaced master gets time to yield", []fact{master, applied(healing), deafPeer(time.Second, nil)},
+			""},
+		{"but not for ever", []fact{master, applied(healing), deafPeer(replacedYieldsWithin, nil)},
+			undelivered},
+		{"a master needs the ping", []fact{master, unpinged(fitness.Facts{})}, ""},
+		{"unless it fails clients", []fact{master, hostFault, unpinged(fitness.Facts{})},
+			faulty + "; yield to 151"},
+		{"and the other one does not", []fact{master, hostFault, unpinged(hostFails)}, faulty},
+		{"nor has another fault", []fact{master, hostFault, unpinged(fitness.Facts{Ports: someName})},
+			faulty},
+		{"a faulty backup needs the ping", []fact{hostFault, unpinged(fitness.Facts{})}, faulty},
+		{"but not from its successor", []fact{hostFault, replaced, unpinged(fitness.Facts{})},
+			faulty + "; extend: 0s"},
+		{"a faulty mute master yields to a worse one", []fact{master, hostFault, cannotSend,
+			found(peers.BetterMaster{Master: peer, Priority: 50, Evidence: "seen"})},
+			faulty + "; delivery: seen"},
+		{"and then follows it", []fact{noMaster, hostFault, cannotSend, dropped(50)},
+			faulty + "; extend: 0s"},
+		{"a sound mute backup does not", []fact{noMaster, cannotSend, dropped(50)}, ""},
+
+		// 10. A stall.
 		{"a master continues after a stall", []fact{master, stalled, explicitFast}, ""},
 		{"with automatic fast takeover it yields", []fact{master, stalled}, "yield after stall"},
 	} {
