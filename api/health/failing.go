@@ -100,10 +100,26 @@ func (s *Status) isOwnLoss(p Problem) bool {
 	return p.isLoss() && p.Concerns(s.From)
 }
 
+// isFullTable reports whether a problem is a full conntrack table, the only finding that doctor's check
+// "tables" makes in the background.
+func (p Problem) isFullTable() bool { return p.Kind == node.EventPathFinding && p.Case == "tables" }
+
+// followsFullTable reports whether a problem can be an effect of a full table on the same directors. The
+// table drops pings and adverts like any other new flow, but it removes no route and closes no port.
+func (p Problem) followsFullTable(table Problem) bool {
+	lostPings := p.Case == fitness.Gateway || p.Case == fitness.Loss || p.Case == fitness.MTU
+	hasOthers := slices.ContainsFunc(p.On, func(name string) bool { return !table.Concerns(name) })
+	return len(p.On) > 0 && !hasOthers && (p.Kind != node.EventPathFinding || lostPings)
+}
+
 // consequencesOf returns the codes that a problem can explain. A director that loses packets misses the answers of
 // healthy ones, and must not blame them.
 func (s *Status) consequencesOf(p Problem) []Code {
 	codes := problem.Lookup(p.Code).Explains
+	if p.isFullTable() {
+		return slices.Concat(codes, []Code{Code(node.EventPathFinding), Code(node.EventVRRPFiltered),
+			Code(node.EventVRRPMute), Code(node.EventVRRPDeaf)})
+	}
 	if s.isOwnLoss(p) {
 		return slices.Concat(codes, []Code{problem.Unreachable, problem.Unreached, problem.NoQuorum,
 			Code(node.EventVRRPDeaf), Code(node.EventVRRPClaimed)})

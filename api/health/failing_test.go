@@ -1,6 +1,7 @@
 package health_test
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"quorate/api/health"
 	"quorate/internal/rules/fitness"
 	"quorate/node"
+	"quorate/vrrp"
 )
 
 // d2 blames the owner d1 for lost packets and failed probes. Each case gives some directors a gateway fault.
@@ -238,6 +240,37 @@ inst d2 VI_1 BACKUP prio=100 since=52h vip=10.0.0.100 heard=10.0.0.1 reason=star
 		at := slices.IndexFunc(problems, func(p health.Problem) bool { return p.Case == fitness.Clients })
 		if at < 0 || fmt.Sprint(problems[at].Remedies) != want {
 			t.Errorf("%s: got %+v, want %s", situation, problems, want)
+		}
+	}
+}
+
+// A full conntrack table drops pings and adverts too, so it comes first and explains those findings. It does
+// not explain a lost route, or a finding of another director.
+func TestFullTableExplainsLostPings(t *testing.T) {
+	reports, err := apitest.Reports(`node d1 committed=3 saved=3 vrrp=3 checker=3
+node d2 committed=3 saved=3 vrrp=3 checker=3
+wrong d1 vrrp.filtered VI_1 text=dropped
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	byDirector := [][]vrrp.Case{{fitness.Loss, fitness.Gateway, fitness.NoRoute, "tables"}, {fitness.MTU}}
+	for k, findings := range byDirector {
+		for _, name := range findings {
+			reports[k].Status.Conditions = append(reports[k].Status.Conditions,
+				node.Condition{Kind: node.EventPathFinding, Case: name, Text: string(name)})
+		}
+	}
+	const want = "tables<; loss<path.finding; gateway<path.finding; vrrp.filtered<path.finding; route<; mtu<"
+	for _, asked := range []string{"d1", "d2"} {
+		var got []string
+		for _, p := range health.Merge(asked, reports, apitest.Now).Problems {
+			if p.Verdict != health.Healthy {
+				got = append(got, fmt.Sprint(cmp.Or(p.Case, string(p.Code)), "<", p.ExplainedBy))
+			}
+		}
+		if strings.Join(got, "; ") != want {
+			t.Errorf("on %s: got %q, want %s", asked, got, want)
 		}
 	}
 }

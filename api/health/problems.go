@@ -99,7 +99,9 @@ func (v Verdict) rank() int { return slices.Index([]Verdict{Healthy, Degraded, C
 func (s *Status) rankProblems() {
 	all := s.Problems
 	slices.SortStableFunc(all, func(a, b Problem) int {
-		return cmp.Or(cmp.Compare(b.Verdict.rank(), a.Verdict.rank()), api.CompareBool(s.isOwnLoss(b), s.isOwnLoss(a)))
+		return cmp.Or(cmp.Compare(b.Verdict.rank(), a.Verdict.rank()),
+			api.CompareBool(b.isFullTable(), a.isFullTable()),
+			api.CompareBool(s.isOwnLoss(b), s.isOwnLoss(a)))
 	})
 	byCode := map[Code][]int{}
 	for k := range all {
@@ -137,9 +139,16 @@ func (s *Status) rankProblems() {
 // explains reports whether two problems are related closely enough for problem.Spec.Explains. A problem is
 // never folded under a milder one.
 func (s *Status) explains(cause, p Problem) bool {
-	return cause.Verdict != Healthy && cause.Verdict.rank() >= p.Verdict.rank() &&
-		(s.isOwnLoss(cause) || cause.Subject == s.Cluster || cause.Subject == p.Subject || p.Concerns(cause.Subject) ||
-			p.Cause.Director == cause.Subject || s.servedBy(p.Subject, cause.Subject) || s.decidedBy(cause.Subject, p))
+	if cause.Verdict == Healthy || cause.Verdict.rank() < p.Verdict.rank() {
+		return false
+	}
+	if cause.isFullTable() && !slices.Contains(problem.Lookup(cause.Code).Explains, p.Code) {
+		return p.followsFullTable(cause)
+	}
+	sameSubject := cause.Subject == s.Cluster || cause.Subject == p.Subject
+	ofDirector := p.Concerns(cause.Subject) || p.Cause.Director == cause.Subject
+	return s.isOwnLoss(cause) || sameSubject || ofDirector || s.servedBy(p.Subject, cause.Subject) ||
+		s.decidedBy(cause.Subject, p)
 }
 
 // servedBy reports whether an address and port belongs to an instance or service.
