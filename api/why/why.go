@@ -209,6 +209,9 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 		}
 	}
 	p.conclude(s, start, left, former, unknown)
+	if s.Stayed != "" && start.Node == t.Node && start.Reason == "order" { // the cause reads "moved to"
+		s.Because = fmt.Sprintf("%s kept the VIP, and this move did not last: %s", s.Stayed, s.Because)
+	}
 	p.passesAgain(s)
 	if t.To == "MASTER" && left != nil && !GaveWay(*left) && p.foundNoOwner(t) &&
 		(old == t.Node || len(ev.Silent) == 0 && t.Time.Sub(left.Time) > api.MoveSpan) {
