@@ -2,6 +2,7 @@ package netnstests
 
 import (
 	"bytes"
+	"context"
 	"flag"
 	"io"
 	"os"
@@ -21,6 +22,32 @@ const guestEnv = "QUORATE_TEST_GUEST"
 // whose variables of the environment the guest gets.
 func inGuest(t *testing.T, prepare ...func() []string) bool {
 	t.Helper()
+	return inGuestOf(t, func(ctx context.Context, job uml.Job) (int, error) {
+		g, err := lent.Get(ctx, 0)
+		if err != nil {
+			return -1, err
+		}
+		defer lent.Put(g)
+		return g.Run(ctx, job)
+	}, prepare...)
+}
+
+// inOwnGuest is inGuest for a test that needs a setting of the whole kernel. A shell script makes it
+// first, in a guest that no other test gets.
+func inOwnGuest(t *testing.T, script string) bool {
+	t.Helper()
+	return inGuestOf(t, func(ctx context.Context, job uml.Job) (int, error) {
+		job.Argv = append([]string{"sh", "-ec", script + `; exec "$@"`, "sh"}, job.Argv...)
+		job.MemoryMB = lent.MemoryMB
+		return uml.Run(ctx, job)
+	})
+}
+
+// guestRunner runs a job in some guest, and returns its exit status.
+type guestRunner func(context.Context, uml.Job) (int, error)
+
+func inGuestOf(t *testing.T, run guestRunner, prepare ...func() []string) bool {
+	t.Helper()
 	if os.Getenv(guestEnv) != "" {
 		return true
 	}
@@ -39,11 +66,6 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 		limit = 45 * time.Minute
 	}
 	occupy(t, busyGuest, estimate(t))
-	g, err := lent.Get(t.Context(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lent.Put(g)
 	var out bytes.Buffer
 	stdout := io.Writer(&out)
 	if os.Getenv(keepEnv) != "" { // show the output during the run
@@ -54,7 +76,7 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 	if f := flag.Lookup("rewrite"); f != nil && f.Value.String() == "true" { // golden files
 		argv = append(argv, "-rewrite")
 	}
-	code, err := g.Run(t.Context(), uml.Job{
+	code, err := run(t.Context(), uml.Job{
 		Argv: argv, Env: env, Timeout: limit + 10*time.Second, Stdout: stdout,
 	})
 	if err != nil {
