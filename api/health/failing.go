@@ -100,9 +100,8 @@ func (s *Status) isOwnLoss(p Problem) bool {
 	return p.isLoss() && p.Concerns(s.From)
 }
 
-// isFullTable reports whether a problem is a full conntrack table, the only finding that doctor's check
-// "tables" makes in the background.
-func (p Problem) isFullTable() bool { return p.Kind == node.EventPathFinding && p.Case == "tables" }
+// isFullTable reports whether a problem is a full conntrack table.
+func (p Problem) isFullTable() bool { return p.Kind == node.EventPathFinding && p.Case == fitness.FullTable }
 
 // followsFullTable reports whether a problem can be an effect of a full table on the same directors. The
 // table drops pings and adverts like any other new flow, but it removes no route and closes no port.

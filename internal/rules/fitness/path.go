@@ -25,6 +25,10 @@ const (
 	Certificate = "certificate" // it is not valid now, and the owner's is
 )
 
+// FullTable in Facts.Host is the one finding that doctor's check "tables" makes in the background: the conntrack table
+// is full. That also drops pings and adverts.
+const FullTable = "tables"
+
 // OtherCertificate is the case of the remark that directors present different certificates. Only doctor shows it.
 const OtherCertificate = "other-certificate"
 

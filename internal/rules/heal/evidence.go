@@ -44,8 +44,8 @@ func (m *Machine) gatherEvidence(u *unit, owner Heard) evidence {
 	return own
 }
 
-// ownerEvidence returns a finding of the owner about itself. A proven one comes first, and then one about its link,
-// because that can cause others.
+// ownerEvidence returns a finding of the owner about itself. A proven one comes first, then a full table, and then
+// one about its link, because each can cause the later ones.
 func ownerEvidence(u *unit, owner Heard) (e evidence) {
 	in, best := owner.status().Instance(u.name()), -1
 	for _, c := range owner.Conditions {
@@ -53,11 +53,13 @@ func ownerEvidence(u *unit, owner Heard) (e evidence) {
 			continue
 		}
 		next, rank := evidence{finding: string(c.Case), text: owner.Name + ": " + c.Text}, 0
-		if serving.IsLinkFault(c) {
+		if c.Case == fitness.FullTable {
+			rank += 2
+		} else if serving.IsLinkFault(c) {
 			rank++
 		}
 		if serving.IsProven(c) {
-			next.seenAt, rank = owner.instant(c.Last), rank+2
+			next.seenAt, rank = owner.instant(c.Last), rank+3
 		}
 		if c.Case == fitness.Clients {
 			service, _ := netip.ParseAddrPort(c.Subject)

@@ -27,7 +27,6 @@ const (
 // Names of doctor's checks that need their own treatment.
 const (
 	serverCheck  = "unanswered" // its findings are about a real server, and not about this host
-	tableCheck   = "tables"
 	forwardCheck = "forwarding"
 )
 
@@ -138,7 +137,7 @@ func (m *Machine) hostSymptoms() (list []symptom) {
 		switch {
 		case f.Check == serverCheck:
 			s.kind = ofServer
-		case f.Check == tableCheck:
+		case f.Check == fitness.FullTable:
 			s.kind = dropsSome
 		case f.Service.IsValid():
 			s.kind, s.key.about = dropsService, f.Service.String() // the text has this host's rule numbers
