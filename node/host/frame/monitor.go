@@ -180,6 +180,10 @@ func monitorFilter(mac [6]byte, vips map[netip.Addr]bool, sample bool) []bpf.Ins
 		bpf.LoadExtension{Num: bpf.ExtProto}, // every forwarded packet comes here, so TCP and UDP leave first
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: ip4, SkipTrue: 3},
 		bpf.LoadAbsolute{Off: 23, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: unix.IPPROTO_UDP, SkipTrue: 5},
+		bpf.RetConstant{Val: 0},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: ip6, SkipTrue: 3},
+		bpf.LoadAbsolute{Off: 20, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: unix.IPPROTO_UDP, SkipTrue: 1},
 		bpf.RetConstant{Val: 0},
 		bpf.LoadExtension{Num: bpf.ExtType},

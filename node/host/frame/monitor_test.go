@@ -55,7 +55,7 @@ func TestMonitor(t *testing.T) {
 	advert := func(src, vip string, vrid, prio uint8) []byte {
 		a := vrrp.Advert{Version: 3, VRID: vrid, Priority: prio, Interval: time.Second,
 			Addrs: []netip.Addr{netip.MustParseAddr(vip)}}
-		b, err := a.Append(nil, netip.MustParseAddr(src), vrrp.Group(false), false)
+		b, err := a.Append(nil, netip.MustParseAddr(src), vrrp.Group(a.Addrs[0].Is6()), false)
 		hosttest.Must(t, err)
 		return b
 	}
@@ -80,6 +80,9 @@ func TestMonitor(t *testing.T) {
 	for range 3 {
 		wire.Put("10.9.0.9", "224.0.0.18", 255, 112, string(advert("10.9.0.9", "10.9.0.200", 77, 50)))
 	}
+	six := vrrp.Packet{Src: netip.MustParseAddr("fe80::9"), Dst: vrrp.Group(true),
+		Payload: advert("fe80::9", "fe80::200", 78, 50)}
+	raw(appendFrame(nil, neigh.MulticastMAC(six.Dst), [6]byte{2, 0, 0, 0, 0, 2}, six))
 	raw(garp(9, "10.9.0.100"))
 	raw(garp(9, "10.9.0.100"))
 	raw(garp(1, "10.9.0.100")) // our own Ethernet address
@@ -89,6 +92,7 @@ func TestMonitor(t *testing.T) {
 	want := []string{
 		"claimed 10.9.0.100 02:00:00:00:00:09 ARP request",
 		"heard 10.9.0.9 02:00:00:00:00:02 vrid 77 v3 prio 50 [10.9.0.200] none",
+		"heard fe80::9 02:00:00:00:00:02 vrid 78 v3 prio 50 [fe80::200] none",
 		"looped 02:00:00:00:00:01",
 	}
 	hosttest.Eventually(t, 10*time.Second, func() bool { return text() == strings.Join(want, "\n") }, text)
