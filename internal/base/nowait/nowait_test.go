@@ -59,7 +59,7 @@ func TestConnErrors(t *testing.T) {
 func TestVersionOf(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	last := VersionOf(path)
-	if last != (Version{}) {
+	if last != (Version{}) || !Missing(path) {
 		t.Errorf("a missing file has version %v", last)
 	}
 	for _, text := range []string{"a", "ab"} {
@@ -67,7 +67,7 @@ func TestVersionOf(t *testing.T) {
 			t.Fatal(err)
 		}
 		v := VersionOf(path)
-		if v == last || v != VersionOf(path) || v != statVersion(path) {
+		if v == last || v != VersionOf(path) || v != statVersion(path) || Missing(path) {
 			t.Errorf("with %q: %v, before %v, by stat %v", text, v, last, statVersion(path))
 		}
 		last = v

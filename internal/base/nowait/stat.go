@@ -26,6 +26,9 @@ func VersionOf(path string) Version {
 	return statVersion(path)
 }
 
+// Missing reports whether there is no file at path. It is as cheap as VersionOf.
+func Missing(path string) bool { return VersionOf(path) == Version{} }
+
 func statVersion(path string) Version {
 	var st unix.Stat_t
 	if unix.Stat(path, &st) != nil {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"quorate/internal/base/nowait"
 )
 
 // FollowsName is a file in a member's state directory. It holds the path of a PID file, and means that the
@@ -50,7 +52,11 @@ func Follow(stateDir, pidFile string) error {
 
 // Follows returns the PID file on which the director of a state directory depends, or "".
 func Follows(stateDir string) string {
-	return string(readSmall(filepath.Join(stateDir, FollowsName)))
+	path := filepath.Join(stateDir, FollowsName)
+	if nowait.Missing(path) { // two workers ask every second
+		return ""
+	}
+	return string(readSmall(path))
 }
 
 // Running returns the PID in a PID file if that process runs under the name keepalived, and otherwise 0.

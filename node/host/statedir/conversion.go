@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+
+	"quorate/internal/base/nowait"
 )
 
 // ConversionName is the file that holds a Conversion.
@@ -45,6 +47,9 @@ func EndConversion(dir string) { _ = os.Remove(filepath.Join(dir, ConversionName
 
 // Unfinished returns the conversion that is running or has failed. Without one, it returns the zero value.
 func Unfinished(dir string) (c Conversion) {
+	if nowait.Missing(filepath.Join(dir, ConversionName)) { // the cluster worker asks every second
+		return c
+	}
 	if text, err := ReadFile(dir, ConversionName); err != nil || json.Unmarshal(text, &c) != nil {
 		return Conversion{}
 	}
