@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"quorate/internal/base/pulse"
 )
 
 // peer is the outgoing side to one member.
@@ -150,7 +152,7 @@ func (p *peer) run() {
 	if p.awaited() {
 		notBefore = time.Now().Add(p.t.owner.cfg.HeadStart)
 	}
-	ping := time.NewTicker(pingEvery)
+	ping := time.NewTimer(pulse.Next(pingEvery)) // shares a wake-up with the other periodic work
 	defer ping.Stop()
 	for {
 		var dead <-chan struct{}
@@ -170,6 +172,7 @@ func (p *peer) run() {
 		case <-p.kick:
 			notBefore, control = time.Time{}, true
 		case <-ping.C:
+			ping.Reset(pulse.Next(pingEvery))
 			control = true
 		case s = <-p.quick:
 		case s = <-p.queue:
