@@ -49,7 +49,6 @@ func TestNoisyClients(t *testing.T) {
 
 // The same with LVS and default settings. Then a fault is healed in spite of the noise.
 func TestNoisyClientsWithLVS(t *testing.T) {
-	t.Parallel()
 	if !inGuest(t) {
 		return
 	}
@@ -116,6 +115,18 @@ func TestOldConnectionForbidsMove(t *testing.T) {
 	s.steady(15*time.Second, "d1", vip, pair...)
 	stop()
 	s.servedWithin(2*time.Minute, time.Now())
+}
+
+// A backup's program must accept a connection before the VIP moves there.
+func TestSharedHangMovesNothing(t *testing.T) {
+	t.Parallel()
+	s := startOrdinarySite(t, ordinaryHost{}, false)
+	for _, d := range pair {
+		hungServer.set(s, d, true)
+		defer hungServer.set(s, d, false)
+	}
+	s.comesToPrint(time.Minute, "d2", "status", "CRITICAL", "has stopped accepting connections")
+	s.steady(20*time.Second, "d1", vip, pair...)
 }
 
 // nginx hangs while its kernel accepts connections, and no visitor comes twice.

@@ -39,6 +39,7 @@ type grayHost struct {
 	r *grayRun
 	// pingsUntil is when a router that limits pings has paid off those that it has answered.
 	pingsUntil time.Duration
+	queued     bool // a connection waits for a hung program
 }
 
 // mayPing is a limit of two pings a second, with bursts of two.
@@ -122,7 +123,9 @@ func (h *grayHost) examine(a pathcheck.Examine) (e pathcheck.Examined) {
 	if h.has(grayFirewall, grayWrongFinding, grayAllowList) {
 		e.Restricted = service
 	}
-	if h.has(grayHung) && h.r.requests > 0 {
+	isTest := a.Dev == nil // it makes a connection of its own
+	h.queued = h.has(grayHung) && (h.queued || isTest || h.r.owner() == h && len(h.r.crowds) > 0)
+	if h.queued {
 		e.Waiting = []pathcheck.Waiting{{Service: grayService}}
 	} else if h.r.hasSlowPages() && h.r.owner() == h { // a single worker accepts one connection for each page
 		e.Waiting = []pathcheck.Waiting{{Service: grayService, ID: uint64(h.w.Now() / slowPage)}}

@@ -218,7 +218,7 @@ func (p *pathWorker) observe(a pathcheck.Observe) {
 
 func (p *pathWorker) testPorts(a pathcheck.TestPorts) {
 	const pings = 5
-	d, ev := p.d, pathcheck.PortsTested{ID: a.ID, Examined: p.examine(pathcheck.Examine{})}
+	d, ev := p.d, pathcheck.PortsTested{ID: a.ID, Examined: p.examine(pathcheck.Examine{Local: a.Local})}
 	for _, peer := range a.Peers {
 		o := d.w.at(peer.Gateway)
 		reached := o != nil && d.w.exchanges(d.k, o.k, wire.ClassICMP)

@@ -174,7 +174,8 @@ type TLSPort struct {
 type TestPorts struct {
 	ID       int
 	Services []netip.AddrPort
-	Peers    []Route // each must answer every ping
+	Local    []netip.AddrPort // those of Services whose program must accept a connection; Waiting has the others
+	Peers    []Route          // each must answer every ping
 }
 
 // Answer has one verdict for each test of an Asked.

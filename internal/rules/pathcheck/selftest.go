@@ -48,6 +48,9 @@ func (m *Machine) inquire(ev Asked) {
 			continue
 		}
 		ports.Services = append(ports.Services, service)
+		if slices.Contains(m.site.local(), service) {
+			ports.Local = append(ports.Local, service)
+		}
 		peer := Route{m.site.vips[service.Addr()].dev, t.Peer}
 		if t.Peer.IsValid() && !slices.Contains(ports.Peers, peer) {
 			ports.Peers = append(ports.Peers, peer)
@@ -155,7 +158,8 @@ func (m *Machine) testService(q *inquiry, service netip.AddrPort) fitness.Verdic
 	}
 	mayStart := m.site.notifies // a notify script may start the program
 	deaf := slices.Contains(q.ports.Deaf, service) && !m.isHarmless(symptomKey{listenerSymptom, service.String()})
-	if slices.ContainsFunc(q.ports.Findings, filters) || deaf && !mayStart {
+	hung := slices.ContainsFunc(q.ports.Waiting, func(w Waiting) bool { return w.Service == service })
+	if hung || slices.ContainsFunc(q.ports.Findings, filters) || deaf && !mayStart {
 		return fitness.Unfit
 	}
 	return fitness.Fit

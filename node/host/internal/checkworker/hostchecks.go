@@ -11,7 +11,7 @@ import (
 	"quorate/node/host/examine"
 	"quorate/node/host/internal/conntable"
 	"quorate/node/host/internal/gateway"
-	"quorate/node/host/internal/localtls"
+	"quorate/node/host/internal/localport"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/query"
 	"quorate/node/host/internal/refusal"
@@ -42,7 +42,7 @@ func (w *worker) hostChecks(ctx context.Context, cfg *config.Config, a pathcheck
 				}
 			}
 			for _, p := range a.TLS {
-				if c, found := localtls.Read(ctx, p, sockets); found {
+				if c, found := localport.Certificate(ctx, p, sockets); found {
 					e.Certificates = append(e.Certificates, c)
 				}
 			}
@@ -87,5 +87,10 @@ func (w *worker) testPorts(ctx context.Context, cfg *config.Config, a pathcheck.
 		}
 	}
 	result.Examined = w.hostChecks(ctx, &named, pathcheck.Examine{})
+	for _, t := range a.Local {
+		if localport.IsHung(ctx, t, examine.Listening()) {
+			result.Waiting = append(result.Waiting, pathcheck.Waiting{Service: t})
+		}
+	}
 	return result
 }

@@ -28,15 +28,8 @@ func FirstWaiting(services []netip.AddrPort) (cookies map[netip.AddrPort]uint64,
 		return nil, fmt.Errorf("cannot read the accept queues: %w", err)
 	}
 	defer nl.close()
-	ne, queued := binary.NativeEndian, map[netip.AddrPort]netip.Addr{} // the listener's address
-	err = nl.dump(listenState, 0, func(local netip.AddrPort, b []byte) {
-		for _, t := range services {
-			serves := local == t || local.Port() == t.Port() && local.Addr().IsUnspecified()
-			if serves && ne.Uint32(b[offQueue:]) > 0 {
-				queued[t] = local.Addr()
-			}
-		}
-	})
+	queued, err := nl.queued(services)
+	ne := binary.NativeEndian
 	cookies = map[netip.AddrPort]uint64{}
 	for t, bound := range queued {
 		longest := leastWait
@@ -53,6 +46,31 @@ func FirstWaiting(services []netip.AddrPort) (cookies map[netip.AddrPort]uint64,
 		}))
 	}
 	return cookies, err
+}
+
+// IsQueued reports whether the listener of a service is known to have connections in its accept queue.
+func IsQueued(service netip.AddrPort) bool {
+	nl, err := open(unix.NETLINK_SOCK_DIAG)
+	if err != nil {
+		return false
+	}
+	defer nl.close()
+	queued, _ := nl.queued([]netip.AddrPort{service}) // one family may be missing
+	return len(queued) > 0
+}
+
+// queued returns the listener's address for each of some services that has connections in its accept queue.
+func (nl *socket) queued(services []netip.AddrPort) (bound map[netip.AddrPort]netip.Addr, err error) {
+	bound = map[netip.AddrPort]netip.Addr{}
+	err = nl.dump(listenState, 0, func(local netip.AddrPort, b []byte) {
+		for _, t := range services {
+			serves := local == t || local.Port() == t.Port() && local.Addr().IsUnspecified()
+			if serves && binary.NativeEndian.Uint32(b[offQueue:]) > 0 {
+				bound[t] = local.Addr()
+			}
+		}
+	})
+	return bound, err
 }
 
 // dump calls f for the TCP sockets in some states. With a port, it selects those that have it, and adds tcp_info.

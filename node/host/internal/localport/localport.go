@@ -1,4 +1,4 @@
-package localtls
+package localport
 
 import (
 	"context"
@@ -11,22 +11,44 @@ import (
 	"time"
 
 	"quorate/internal/rules/pathcheck"
+	"quorate/node/host/internal/conntable"
 	"quorate/node/host/internal/gateway"
 )
 
 const timeout = time.Second
 
-// Read makes a handshake with the program that would serve a port. listening are the host's TCP listeners. A program
-// that is bound to a VIP cannot be reached while the host lacks that VIP.
-func Read(ctx context.Context, p pathcheck.TLSPort, listening []netip.AddrPort) (c pathcheck.Certificate, found bool) {
+// dial connects to the program that would serve a port. listening are the host's TCP listeners. A program that is
+// bound to a VIP cannot be reached while the host lacks that VIP.
+func dial(ctx context.Context, service netip.AddrPort, listening []netip.AddrPort) (conn net.Conn, connected bool) {
+	to, found := localEnd(service, listening)
+	if !found {
+		return nil, false
+	}
+	conn, err := (&net.Dialer{Timeout: timeout}).DialContext(ctx, "tcp", to.String())
+	return conn, err == nil
+}
+
+// IsHung reports whether a program leaves a new connection in its accept queue.
+func IsHung(ctx context.Context, service netip.AddrPort, listening []netip.AddrPort) bool {
+	conn, connected := dial(ctx, service, listening)
+	if !connected {
+		return false
+	}
+	defer func() { _ = conn.Close() }()
+	for end := time.Now().Add(timeout); conntable.IsQueued(service); time.Sleep(timeout / 50) {
+		if time.Now().After(end) {
+			return true
+		}
+	}
+	return false
+}
+
+// Certificate makes a TLS handshake with the program that would serve a port.
+func Certificate(ctx context.Context, p pathcheck.TLSPort, listening []netip.AddrPort) (c pathcheck.Certificate, found bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	to, found := localEnd(p.Service, listening)
-	if !found {
-		return c, false
-	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", to.String())
-	if err != nil {
+	conn, connected := dial(ctx, p.Service, listening)
+	if !connected {
 		return c, false
 	}
 	defer func() { _ = conn.Close() }()
