@@ -86,7 +86,10 @@ func (r *grayRun) addNoise() {
 func (r *grayRun) suffers(a netip.Addr, h manner) bool {
 	return a.IsValid() && slices.ContainsFunc(r.crowds, func(c *crowd) bool {
 		b := a.As4()
-		isOf := !c.onLink && b[0] == 203 && b[1] == c.id || c.onLink && b[0] == 10 && (b[3]-128)/20 == c.id
+		isOf := b[0] == 203 && b[1] == c.id
+		if c.onLink {
+			isOf = b[0] == 10 && (b[3]-128)/20 == c.id
+		}
 		return isOf && c.manner == h && (r.w.Now() >= c.from || h == spoofed)
 	})
 }
@@ -176,7 +179,8 @@ func (v *visit) send(s clients.Segment) (answered bool) {
 	filtered := remote && v.hasAt(v.at, grayFirewall) || routed && v.hasAt(v.at, grayAllowList)
 	refused := s.Flags == clients.SYN && (filtered || v.hasAt(v.at, grayNoServer))
 	unrouted := routed && v.hasAt(v.at, fitness.NoRoute)
-	return !refused && !unrouted && !slices.Contains(unanswered, v.manner) && (!remote || v.passesAt(v.at))
+	stopped := refused || unrouted || slices.Contains(unanswered, v.manner)
+	return !stopped && (!remote || v.passesAt(v.at))
 }
 
 // exchange repeats a segment until it is answered, and reports whether that was in time.

@@ -124,7 +124,8 @@ func (h *grayHost) examine(a pathcheck.Examine) (e pathcheck.Examined) {
 		e.Restricted = service
 	}
 	isTest := a.Dev == nil // it makes a connection of its own
-	h.queued = h.has(grayHung) && (h.queued || isTest || h.r.owner() == h && len(h.r.crowds) > 0)
+	hasClients := h.r.owner() == h && len(h.r.crowds) > 0
+	h.queued = h.has(grayHung) && (h.queued || isTest || hasClients)
 	if h.queued {
 		e.Waiting = []pathcheck.Waiting{{Service: grayService}}
 	} else if h.r.hasSlowPages() && h.r.owner() == h { // a single worker accepts one connection for each page

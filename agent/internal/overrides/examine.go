@@ -18,8 +18,8 @@ import (
 // ExamineQuery asks a director to run its host checks before it returns its status. Earlier releases ignore it.
 const ExamineQuery = "examine"
 
-// examine has the directors test themselves before a planned move, and updates their states. The backups have two turns,
-// because the owners must say whether they share what the first has found.
+// examine has the directors test themselves before a planned move, and updates their states. The backups have
+// two turns, because the owners must say whether they share what the first has found.
 func (s *Service) examine(ctx context.Context, req api.MoveRequest, all directors.All) {
 	if !req.DryRun || req.Undo { // a dry run precedes each move
 		return
@@ -57,6 +57,9 @@ func (s *Service) examined(ctx context.Context, name string) (st api.NodeStatus,
 	defer cancel()
 	members := s.Fleet.All()
 	at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == name })
-	answered = at >= 0 && s.Fleet.Client(members[at]).Call(ctx, http.MethodGet, "/api/v1/node?"+ExamineQuery, nil, &st) == nil
-	return st, answered
+	if at < 0 {
+		return st, false
+	}
+	err := s.Fleet.Client(members[at]).Call(ctx, http.MethodGet, "/api/v1/node?"+ExamineQuery, nil, &st)
+	return st, err == nil
 }

@@ -22,8 +22,8 @@ func (s *Set) ExamineHost(ctx context.Context) {
 	if !s.Has(Checker) || s.Ask(ctx, Checker, supervisor.Question{Tests: []fitness.Test{{}}}, &verdicts) != nil {
 		return
 	}
-	impaired := func(in node.InstanceStatus) bool { // a kernel without IPVS is no finding of those checks
-		return in.Fitness != nil && slices.ContainsFunc(in.Fitness.Host.List, func(name string) bool { return name != fitness.NoIPVS })
+	impaired := func(in node.InstanceStatus) bool {
+		return in.Fitness != nil && fitness.HasFinding(in.Fitness)
 	}
 	for !slices.Contains(verdicts, fitness.Untested) {
 		instances, _ := s.Instances(VRRP)

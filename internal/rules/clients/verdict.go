@@ -89,7 +89,9 @@ func (o *Observer) Failures(now time.Duration) (list []Failure) {
 			list = append(list, Failure{Client: key, Need: FirstTry, Since: g.badAt, Last: g.badAt})
 		}
 	}
-	slices.SortFunc(list, func(a, b Failure) int { return cmp.Or(cmp.Compare(a.Need, b.Need), byGroup(a.Client, b.Client)) })
+	slices.SortFunc(list, func(a, b Failure) int {
+		return cmp.Or(cmp.Compare(a.Need, b.Need), byGroup(a.Client, b.Client))
+	})
 	return list
 }
 

@@ -40,6 +40,11 @@ func OfLink(name string) bool {
 // BadLink reports whether the director has such a fault. It is then no witness against others. f may be nil.
 func (f *Facts) BadLink() bool { return f != nil && slices.ContainsFunc(f.Host.List, OfLink) }
 
+// HasFinding reports whether the data-path checks have found a fault of the host. A kernel without IPVS is none.
+func HasFinding(f *Facts) bool {
+	return slices.ContainsFunc(f.Host.List, func(name string) bool { return name != NoIPVS })
+}
+
 // MayLosePackets reports whether a director has found or suspects packet loss on its link. f may be nil.
 func MayLosePackets(f *Facts) bool {
 	return f != nil && (f.Suspect == Loss || slices.Contains(f.Host.List, Loss))

@@ -7,8 +7,8 @@
 //     (evidence.go). Failing clients alone move nothing.
 //   - A fit backup tests itself for the same fault. If it passes, and the fault is seen again after that, it takes
 //     the VIP (takeover.go). That order of events rules out a fault that all directors share, even a short one.
-//   - The old owner takes the VIP again if the probes fail on the new owner too. Otherwise it ends the override once it has been
-//     fit for a minute (aftermath.go).
+//   - The old owner takes the VIP again if the probes fail on the new owner too. Otherwise it ends the override
+//     once it has been fit for a minute (aftermath.go).
 //   - An owner whose VIP the network delivers to a backup announces it again (delivery.go).
 //
 // Overrides are written by compare-and-swap, so two backups do not both act. [Write] has the one exception.

@@ -186,7 +186,8 @@ func (m *Machine) lookAt(u *unit) {
 	m.busy = m.busy || !free
 	switch {
 	case u.isIn(vrrp.Master) && u.heals():
-		m.raises = m.raises || mayBeReplaced(u.instances[0].Fitness) && free
+		own := u.instances[0].Fitness
+		m.raises = m.raises || (fitness.HasFinding(own) || own.Suspect != "") && free
 		m.repairDelivery(u)
 	case u.isIn(vrrp.Backup):
 		replaced := automatic && order.Replaces == m.own.Name && !isReturn(order)
@@ -202,11 +203,6 @@ func (m *Machine) lookAt(u *unit) {
 	}
 	u.contrast.reset()
 	u.confirmedAt = 0
-}
-
-// mayBeReplaced reports whether an owner has or suspects a finding. A kernel without IPVS is none, and lasts.
-func mayBeReplaced(f *fitness.Facts) bool {
-	return f.Suspect != "" || slices.ContainsFunc(f.Host.List, func(name string) bool { return name != fitness.NoIPVS })
 }
 
 // orderFor returns the failover of a unit, or the zero value.

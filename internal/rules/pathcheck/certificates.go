@@ -96,7 +96,8 @@ func (m *Machine) certificateConditions() (list []node.Condition) {
 		differs := func(o Certificate) bool { return o.Service == c.Service && o.Digest != "" && o.Digest != c.Digest }
 		for _, name := range m.peers.members {
 			if c.Digest != "" && slices.ContainsFunc(m.peers.heard[name].Certificates, differs) {
-				x.Case, x.Remark, x.Text = fitness.OtherCertificate, true, name+" presents another certificate than this director"
+				x.Case, x.Remark = fitness.OtherCertificate, true
+				x.Text = name + " presents another certificate than this director"
 				x.Todo = "if the directors share one certificate, copy the newer one and reload the service's program"
 				list = append(list, x)
 			}

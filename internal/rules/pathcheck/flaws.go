@@ -95,7 +95,8 @@ func (m *Machine) flawSymptoms() (list []symptom) {
 			vip := s.scope.Service.Addr()
 			hasClients := s.finding == fitness.AllowList &&
 				slices.ContainsFunc(m.host.Admissions, func(a Admission) bool { return a.Service == s.scope.Service })
-			return m.held[vip] || !slices.Contains(n.Holds, vip) || hasClients || slices.Contains(n.Flaws, s.key.String())
+			owns := slices.Contains(n.Holds, vip) && !m.held[vip]
+			return !owns || hasClients || slices.Contains(n.Flaws, s.key.String())
 		})
 		admitted := func(c clients.Client) bool { // a finding must not pause whenever the owner has new clients
 			goesOn := m.records[refusalKey(c)] != nil && slices.Contains(n.Holds, c.Service.Addr())

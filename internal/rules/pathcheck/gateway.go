@@ -275,7 +275,8 @@ func (g *Gateway) fault() string {
 // doubt names an unconfirmed fault that already keeps a backup from preempting, which takes less time than
 // the confirmation.
 func (g *Gateway) doubt() string {
-	if !g.holds && (g.outage == fitness.NoRoute && !g.overruled || !g.answered) && g.bad > 0 {
+	lacksRoute := g.outage == fitness.NoRoute && !g.overruled
+	if !g.holds && g.bad > 0 && (lacksRoute || !g.answered) {
 		return g.outage
 	}
 	return ""

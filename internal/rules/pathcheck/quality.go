@@ -57,7 +57,8 @@ func (l *large) suspects() bool { return l.misses > 0 && l.misses < largeMisses 
 
 func (l *large) record(o Observation) {
 	l.since = (l.since + 1) % largeEvery
-	smallPassed := o.Answered == o.Asked && (l.byARP && o.Asked > 0 || !l.byARP && o.Pinged)
+	likeLarge := l.byARP && o.Asked > 0 || !l.byARP && o.Pinged
+	smallPassed := likeLarge && o.Answered == o.Asked
 	switch {
 	case o.Size == 0:
 	case o.largePassed():

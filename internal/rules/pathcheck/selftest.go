@@ -17,8 +17,8 @@ type inquiry struct {
 	ports        PortsTested
 }
 
-// isOfHost reports whether a test is the zero one, which runs the host checks before a planned move. The answer is Unfit
-// if the facts of any instance then have a fault of the host.
+// isOfHost reports whether a test is the zero one, which runs the host checks before a planned move. The answer
+// is Unfit if the facts of any instance then have a fault of the host.
 func isOfHost(t fitness.Test) bool { return t.Finding == "" }
 
 // inquire looks at the host and its gateways at once.

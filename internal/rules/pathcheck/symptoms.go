@@ -155,7 +155,8 @@ func (m *Machine) judgeSymptom(s *symptom) {
 	v.refuted = holds && (v.refuted || m.isRefuted(s))
 	excused := v.refuted || v.harmlessAt != 0 || m.isExcused(s)
 	for _, f := range m.watch.failures {
-		outweighed := v.refuted && !s.kind.sparesSome() || excused && f.Known == 0 && f.Need != clients.FirstTry
+		onlyStrangers := f.Known == 0 && f.Need != clients.FirstTry
+		outweighed := v.refuted && !s.kind.sparesSome() || excused && onlyStrangers
 		if s.explains(f) && !outweighed {
 			s.failures = append(s.failures, f)
 			v.provenAt = max(v.provenAt, s.confirmedAt(f))

@@ -85,7 +85,8 @@ func (m *Machine) probeConditions(probes []fitness.Probe) []node.Condition {
 	for _, p := range probes {
 		since, suspected := m.peers.suspects[p.Service]
 		// A backup of release 0.10 neither says that its probes fail nor reads Probe.Clients.
-		forOlder := !suspected && m.peers.hasOlder() && m.now-m.watch.served[p.Service].Connected < routineEvery+routineFor
+		justServed := m.now-m.watch.served[p.Service].Connected < routineEvery+routineFor
+		forOlder := !suspected && m.peers.hasOlder() && justServed
 		if p.Clients == fitness.ClientsServed && (suspected || forOlder) && len(list) < 2*maxReported {
 			list = append(list, node.Condition{Kind: node.EventPathProbe, Subject: p.Service.String(),
 				Case: fitness.ClientsConnect, Remark: true, Reported: true, SinceAt: cmp.Or(since, m.host.reportFrom),
