@@ -125,3 +125,21 @@ func TestMisdeliveredVIP(t *testing.T) {
 	w.servedRemotely("d1")
 	w.comesToPrint(45*time.Second, "d1", "status", "HEALTHY", "!"+wrong)
 }
+
+// An IPv6 gateway that ignores pings answers padded solicitations, until the switch drops large frames.
+func TestIPv6MTUWithoutPings(t *testing.T) {
+	t.Parallel()
+	testenv.Need(t, "nft")
+	w := newWorld(t, "d1", "d2", "gw")
+	for k, h := range []string{"gw", "d1", "d2"} {
+		w.sh(h, fmt.Sprintf("sysctl net.ipv6.conf.eth0.accept_dad=0 net.ipv6.conf.all.disable_ipv6=0; "+
+			"ip addr add fd00::%d/64 dev eth0 nodad"+either(h == "gw", "", "; ip route add ::/0 via fd00::1"), k+1))
+	}
+	w.filterGateway("icmpv6 type echo-request")
+	w.form("d1", "d2")
+	w.ctl("d1", "push", w.write("six.conf", strings.ReplaceAll(pairConf, "192.168.2.240", "fd00::240/64")))
+	w.comesToPrint(20*time.Second, "d1", "status", "HEALTHY", "d1 MASTER")
+	time.Sleep(10 * time.Second) // a finding needs an earlier success
+	w.drops("iifname d1 meta length > 1400")
+	w.comesToPrint(30*time.Second, "d2", "status", "d1: packets of 1500 bytes no longer pass", "fd00::1")
+}

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,10 +13,12 @@ import (
 )
 
 // serveTLS runs a TLS server on a director. It counts its connections.
-func (s *graySite) serveTLS(d string, port int, presents *atomic.Pointer[tls.Certificate]) (connections *atomic.Int32) {
+func (s *graySite) serveTLS(d string, port int, presents *atomic.Pointer[tls.Certificate]) (
+	connections *atomic.Int32, stop func()) {
 	ln, err := s.lab.Host(d).Listen("tcp", fmt.Sprint(":", port))
 	s.check(err)
-	s.Cleanup(func() { _ = ln.Close() })
+	stop = func() { _ = ln.Close() }
+	s.Cleanup(stop)
 	connections = new(atomic.Int32)
 	cfg := &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return presents.Load(), nil }}
 	serve := func(conn net.Conn) {
@@ -28,7 +31,7 @@ func (s *graySite) serveTLS(d string, port int, presents *atomic.Pointer[tls.Cer
 			go serve(conn)
 		}
 	}()
-	return connections
+	return connections, stop
 }
 
 // A planned move does not go to a certificate that has expired, unless the owner's has too.
@@ -44,7 +47,7 @@ func TestMoveOntoExpiredCertificate(t *testing.T) {
 	backups.Store(owners.Load())
 	s.serveTLS("d1", 443, &owners)
 	s.serveTLS("d2", 443, &backups)
-	onOtherPort := s.serveTLS("d2", 8443, &backups)
+	onOtherPort, _ := s.serveTLS("d2", 8443, &backups)
 	s.serveTLS("d1", 8443, &owners)
 	s.startHealing(" vip_probe 192.168.2.240 443\n vip_probe 192.168.2.240 8443\n")
 	s.comesToPrint(10*time.Second, "d2", "doctor", "!certificate")
@@ -73,7 +76,28 @@ func TestMoveOntoExpiredCertificate(t *testing.T) {
 	}
 }
 
-// A planned move does not go behind a firewall that admits only the directors, whether or not a client is known.
+// The director with the higher priority returns with an expired certificate.
+func TestNoPreemptionWithExpiredCertificate(t *testing.T) {
+	t.Parallel()
+	s := newGraySite(newWorld(t), false, pair...)
+	var valid, expired atomic.Pointer[tls.Certificate]
+	valid.Store(certtest.Issue(t, "site", nil, time.Now().Add(-time.Hour), time.Now().Add(time.Hour)))
+	expired.Store(certtest.Issue(t, "site", nil, time.Now().Add(-time.Hour), time.Now().Add(-time.Minute)))
+	_, stop := s.serveTLS("d1", 443, &valid)
+	s.serveTLS("d2", 443, &valid)
+	s.conf = "vrrp_script tls {\n interval 0.5\n TCP_CHECK {\n connect_port 443\n }\n}\n" +
+		strings.Replace(s.conf, "interface eth0", "interface eth0\n track_script {\n tls\n }", 1)
+	s.startHealing(" vip_probe 192.168.2.240 443\n")
+	stop()
+	s.owned(15*time.Second, "d2", vip, pair...)
+	time.Sleep(time.Second)
+	s.serveTLS("d1", 443, &expired)
+	s.steady(20*time.Second, "d2", vip, pair...)
+	s.prints("d2", "status", 0, "DEGRADED", "on d1: the certificate expired on")
+}
+
+// A planned move does not go behind a firewall that drops the replies or admits only the directors,
+// whether or not a client is known.
 func TestMoveBehindAllowList(t *testing.T) {
 	t.Parallel()
 	s := newGraySite(newWorld(t), false, pair...)
@@ -83,6 +107,12 @@ func TestMoveBehindAllowList(t *testing.T) {
 	s.formServing(s.write("gray.conf", s.conf+"cluster {\n"+healOn+"}\n"), pair...)
 	s.owned(15*time.Second, "d1", vip, pair...)
 	s.comesToPrint(20*time.Second, "d1", "status", "HEALTHY")
+	s.sh("d2", "iptables -A OUTPUT -o eth0 -p tcp --sport 80 -j DROP")
+	s.prints("d1", "drain d1 --yes", 7, "d2 would fail clients")
+	s.prints("d2", "doctor", 1, "the firewall drops replies from tcp 192.168.2.240:80",
+		"iptables -I OUTPUT -s 192.168.2.240 -p tcp --sport 80 -j ACCEPT")
+	s.sh("d2", "iptables -I OUTPUT -s 192.168.2.240 -p tcp --sport 80 -j ACCEPT")
+	s.prints("d2", "doctor", 1, "!drops replies")
 	admit("d2", "192.168.2.208/30")
 	for _, move := range []string{"drain d1 --yes", "failover VI_1 --yes"} {
 		s.prints("d1", move, 7, "d2 ", "has a firewall that admits only some addresses")

@@ -160,6 +160,12 @@ var (
 		{"blackholed", func(s *graySite) func() {
 			return s.turnsBad(s.remote("203.0.113.27"), "d1", "ip route add blackhole 203.0.113.27")
 		}},
+		{"subnet", func(s *graySite) func() { // the clients who were served before still pass
+			s.sh("gw", "ip route add 100.64.0.0/24 dev client")
+			stops := []func(){s.visit(s.remote("100.64.0.1"))}
+			stops = append(stops, s.turnsBad(s.remote("100.64.0.2"), "d1", early+"-s 100.64.0.0/24 -j DROP"))
+			return func() { stops[0](); stops[1]() }
+		}},
 		{"other-port", func(s *graySite) func() {
 			v := s.remote("203.0.113.28")
 			v.port = 8081

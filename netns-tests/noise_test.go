@@ -47,7 +47,7 @@ func TestNoisyClients(t *testing.T) {
 	}
 }
 
-// The same with LVS and default settings. Then a fault is healed in spite of the noise.
+// The same with LVS and default settings.
 func TestNoisyClientsWithLVS(t *testing.T) {
 	if !inGuest(t) {
 		return
@@ -56,7 +56,12 @@ func TestNoisyClientsWithLVS(t *testing.T) {
 	for _, n := range noises {
 		s.staysCalm(n)
 	}
-	s.playNoisyFault(newClientsRefused)
+}
+
+func TestNoiseHidesNoFaultWithLVS(t *testing.T) {
+	if inGuest(t) {
+		startIdleSite(t, true).playNoisyFault(newClientsRefused)
+	}
 }
 
 // newClientsRefused lets the probes and the established connections pass.

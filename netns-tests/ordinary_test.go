@@ -175,6 +175,25 @@ func TestOverlappingBridge(t *testing.T) {
 		"ip link add docker0 up type bridge; ip address add 203.0.113.254/24 dev docker0", "ip link del docker0"))
 }
 
+// The new gateway answers pings and ARP, and forwards nothing.
+func TestGatewayThatDoesNotForward(t *testing.T) {
+	t.Parallel()
+	s := startOrdinarySite(t, ordinaryHost{}, false)
+	s.playOrdinaryFault(command(grayFault{name: "misroute", limit: 30 * time.Second, named: "has changed from 192.168.2.1 to"},
+		"ip route replace default via "+addresses["d2"], "ip route replace "+gatewayRoute))
+}
+
+// Only padded requests show the old owner's fault. The replies to its other requests must not pass for a repair.
+func TestMTUFindingLastsWithoutPings(t *testing.T) {
+	t.Parallel()
+	s := startOrdinarySite(t, ordinaryHost{setUpRouter: func(s *graySite) { s.filterPings(allPings) }}, false)
+	s.playOrdinaryFault(wrongMTU)
+	time.Sleep(30 * time.Second)
+	if log := s.logOf("d1"); strings.Contains(log, "path.finding: resolved") {
+		t.Error("the finding has ended")
+	}
+}
+
 // An MTU that also cuts the cluster connection gets a remedy that needs none.
 func TestTinyMTU(t *testing.T) {
 	t.Parallel()

@@ -101,7 +101,9 @@ func (s *Status) isOwnLoss(p Problem) bool {
 }
 
 // isFullTable reports whether a problem is a full conntrack table.
-func (p Problem) isFullTable() bool { return p.Kind == node.EventPathFinding && p.Case == fitness.FullTable }
+func (p Problem) isFullTable() bool {
+	return p.Kind == node.EventPathFinding && p.Case == fitness.FullTable
+}
 
 // followsFullTable reports whether a problem can be an effect of a full table on the same directors. The
 // table drops pings and adverts like any other new flow, but it removes no route and closes no port.

@@ -24,6 +24,9 @@ func (p *patient) filterLocalPorts() {
 				continue
 			}
 			fate := check(t.V, Critical, "clients cannot reach the program that listens on this port")
+			if !fate.Translated && len(fate.Drops) == 0 {
+				p.passesReplies(dev, t.V)
+			}
 			if fate.Translated && !slices.Contains(p.redirected, t.V) {
 				p.redirected = append(p.redirected, t.V)
 			}
@@ -43,6 +46,20 @@ func (p *patient) filterLocalPorts() {
 			}
 		}
 	})
+}
+
+// passesReplies reports the chains that certainly drop a local program's replies to all clients.
+func (p *patient) passesReplies(dev string, t netip.AddrPort) {
+	balances := func(v *config.VirtualServer) bool { return v.Addr.V == t.Addr() && v.Port.V == int(t.Port()) }
+	if slices.ContainsFunc(p.Config.VirtualServers, balances) {
+		return
+	}
+	p.vip, p.service = t.Addr(), t
+	defer func() { p.vip, p.service = netip.Addr{}, netip.AddrPort{} }()
+	reply := firewall.Packet{Hook: firewall.Output, Out: dev, Src: t.Addr(), Proto: tcp, SPort: int(t.Port()),
+		Flags: "synack", State: "established"}
+	p.reportFate(Critical, reply, firewall.Fate{Drops: p.follow(reply).Drops}, "replies from tcp "+t.String(),
+		"clients get no answer from the program that listens on this port")
 }
 
 // likelyServices guesses the services of a VIP from the listening sockets: those bound to the VIP, and

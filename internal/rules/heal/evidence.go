@@ -52,6 +52,9 @@ func ownerEvidence(u *unit, owner Heard) (e evidence) {
 		if c.Kind != node.EventPathFinding || c.Remark || !slices.Contains(in.Fitness.Host.List, string(c.Case)) {
 			continue
 		}
+		if via, err := netip.ParseAddr(c.Peer); err == nil && !u.hasFamilyOf(via) {
+			continue
+		}
 		next, rank := evidence{finding: string(c.Case), text: owner.Name + ": " + c.Text}, 0
 		if c.Case == fitness.FullTable {
 			rank += 2
@@ -146,6 +149,15 @@ func (u *unit) instanceOf(vip netip.Addr) *node.InstanceStatus {
 		}
 	}
 	return nil
+}
+
+func (u *unit) hasFamilyOf(a netip.Addr) bool {
+	return slices.ContainsFunc(u.instances, func(in node.InstanceStatus) bool {
+		return slices.ContainsFunc(slices.Concat(in.VIPs, in.Excluded), func(text string) bool {
+			vip, _ := netip.ParseAddr(text)
+			return vip.Is6() == a.Is6()
+		})
+	})
 }
 
 func (u *unit) settle() time.Duration {

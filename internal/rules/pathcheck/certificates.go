@@ -61,6 +61,9 @@ func (c certificate) invalidity(now time.Duration) string {
 func (m *Machine) dueCertificates() []TLSPort {
 	return slices.DeleteFunc(slices.Clone(m.site.tls), func(p TLSPort) bool {
 		return !m.host.rereads && slices.ContainsFunc(m.host.certificates, func(c certificate) bool {
+			if slices.Contains(m.host.Deaf, c.Service) { // the next program may have another
+				return false
+			}
 			stays := c.invalidity(m.now) == "" && c.invalidity(m.now+certificateEvery) == ""
 			return c.Service == p.Service && stays && m.now-c.readAt < certificateEvery
 		})

@@ -32,19 +32,20 @@ func (m *Machine) knownClients(wanted func(clients.Client) bool) []clients.Clien
 	})
 }
 
-// refusals returns the groups of which the firewall refuses most known clients. A rule against fewer is a ban.
-// Only some refused clients count.
+// refusals returns the groups whose known clients the firewall refuses: most of them, if it refuses unknown addresses
+// too, and otherwise all. Any other rule is a ban. Only some refused clients count.
 func (m *Machine) refusals(counts func(clients.Client) bool) (list []symptom) {
-	lead := map[clients.Client]int{} // of the refused ones
+	refused, admitted := map[clients.Client]int{}, map[clients.Client]int{}
 	for _, a := range m.host.Admissions {
 		if a.RefusedBy == "" {
-			lead[a.Group()]--
+			admitted[a.Group()]++
 		} else if counts(a.Client) {
-			lead[a.Group()]++
+			refused[a.Group()]++
 		}
 	}
 	for _, a := range m.host.Admissions {
-		if a.RefusedBy == "" || lead[a.Group()] <= 0 || !counts(a.Client) {
+		isBan := admitted[a.Group()] > 0 && !slices.Contains(m.host.Restricted, a.Service)
+		if a.RefusedBy == "" || !counts(a.Client) || isBan || refused[a.Group()] <= admitted[a.Group()] {
 			continue
 		}
 		s, who := m.serviceSymptom(fitness.Refusal, refusesClients, a.Service), "the clients on the link"
@@ -54,7 +55,7 @@ func (m *Machine) refusals(counts func(clients.Client) bool) (list []symptom) {
 		s.key, s.scope.Side = refusalKey(a.Client), a.Side()
 		s.text = "the firewall refuses " + who + " that used to be served"
 		s.todo = "admit them again in this host's firewall, where " + a.RefusedBy + " refuses them"
-		list, lead[a.Group()] = append(list, s), 0
+		list, refused[a.Group()] = append(list, s), 0
 	}
 	return list
 }

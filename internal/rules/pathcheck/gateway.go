@@ -84,7 +84,8 @@ const (
 // The zero value is ready for use.
 type Gateway struct {
 	surroundings
-	known    Route // without a gateway if the host has never had the route
+	known    Route      // without a gateway if the host has never had the route
+	former   netip.Addr // the gateway that known has replaced for the same client
 	origin   origin
 	answered bool // ever
 	asks     int  // see askFor
@@ -184,7 +185,10 @@ func (g *Gateway) learnRoute(now time.Duration, s sighting) {
 	missing, neverHad := s.Route == Route{}, g.isWatched() && !g.known.Gateway.IsValid()
 	switch {
 	case s.usable:
-		g.adopt(now, s.Route)
+		was := g.known.Gateway
+		if g.adopt(now, s.Route); was != g.known.Gateway && !s.newClient {
+			g.former = was
+		}
 	case missing && s.needs != "" && !g.isWatched():
 		g.known, g.origin = Route{Dev: s.needs}, g.originAt(now)
 	case neverHad && (s.needs == "" || !missing), g.origin == provisional, s.newClient && !missing:

@@ -154,6 +154,9 @@ func (m *Machine) hold(vips map[netip.Addr]bool) {
 	m.observer.Release(func(a netip.Addr) bool { return held[a] != m.held[a] })
 	m.held, m.probeAt = held, 0
 	m.epoch++
+	if !first && len(m.site.tls) > 0 { // a program that restarts can move the VIP, and load another certificate
+		m.host.recheck()
+	}
 	for k := range m.routes {
 		m.routes[k].Hold(m.now, len(held) > 0, first)
 	}

@@ -1,6 +1,7 @@
 package pathcheck
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -127,10 +128,13 @@ func (m *Machine) routeSymptoms() (list []symptom) {
 		g := &m.routes[f].Gateway
 		fault := g.fault()
 		alone := m.peers.gateway(m.now, f).IsValid()
+		if fault == "" && alone && g.former == m.peers.gateway(m.now, f) {
+			list = append(list, m.replacedGateway(f))
+		}
 		if fault == "" || g.overruled && fault == fitness.NoRoute && !alone { // a ban, which all directors have
 			continue
 		}
-		s := symptom{key: routeKey(f, fault), finding: fault, since: g.since, last: g.last,
+		s := symptom{key: routeKey(f, fault), finding: fault, via: g.known.Gateway, since: g.since, last: g.last,
 			scope: clients.Scope{VIPs: m.site.on(f, g.known.Dev)}}
 		s.common = !g.known.Gateway.IsValid() && !alone
 		s.text, s.todo = g.describe(fault, m.peers.gateway(m.now, f))
@@ -147,4 +151,14 @@ func (m *Machine) routeSymptoms() (list []symptom) {
 		list = append(list, s)
 	}
 	return list
+}
+
+// replacedGateway is the symptom of a gateway that answers, but may not forward: another director still uses the former.
+func (m *Machine) replacedGateway(f family) symptom {
+	r := &m.routes[f]
+	return symptom{key: routeKey(f, "replaced"), finding: fitness.NoRoute, via: r.known.Gateway, kind: mayMisroute,
+		since: r.began, last: r.began, scope: clients.Scope{VIPs: m.site.on(f, r.known.Dev), Side: clients.Routed},
+		text: fmt.Sprintf("the gateway on %s has changed from %v to %v, unlike another director's", r.known.Dev, r.former,
+			r.known.Gateway),
+		todo: "if that is not intended, restore the route: ip route show table all"}
 }

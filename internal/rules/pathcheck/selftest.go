@@ -147,10 +147,11 @@ func (m *Machine) testService(q *inquiry, service netip.AddrPort) fitness.Verdic
 	if refuses && !m.host.admitsAny(service) {
 		return fitness.Unfit
 	}
-	since := max(m.tracker.FailsSince(service), m.peers.suspects[service])
-	if verdict, balanced := m.balancer.WouldServe(service, since); balanced {
+	// Failed probes can mean failed real servers, which this host must then have checked since.
+	if verdict, balanced := m.balancer.WouldServe(service, m.tracker.FailsSince(service)); balanced {
 		return verdict
 	}
+	since := max(m.tracker.FailsSince(service), m.peers.suspects[service])
 	filters := func(f Finding) bool { // the owner may vouch for a finding that has only now begun to matter
 		r := m.records[symptomKey{f.Check, service.String()}]
 		provedBefore := r != nil && r.harmlessAt != 0 && r.harmlessAt+harmlessFor < cmp.Or(since, m.now)

@@ -32,6 +32,7 @@ const (
 	dropsLarge                   // a client that waits for a large reply may send nothing
 	dropsSome                    // single successes refute nothing
 	hidesClients                 // clients do not arrive, so their absence refutes nothing
+	mayMisroute                  // like dropsReplies, but it is a note unless clients fail for a while
 	dropsUnseen                  // it concerns UDP or SCTP, which the observer does not follow
 	ofServer                     // it is no fault of this host
 	noListener
@@ -67,6 +68,7 @@ type symptom struct {
 	finding     string // see name
 	kind        kind
 	scope       clients.Scope // the clients that it would fail
+	via         netip.Addr    // the gateway that it concerns, or zero
 	common      bool          // all directors have always had it, so it says nothing about their fitness
 	text, todo  string
 	since, last time.Duration
@@ -187,7 +189,7 @@ func (s *symptom) explains(f clients.Failure) bool {
 	switch s.kind {
 	case dropsReplies, dropsService, hidesClients:
 		return f.Need == clients.Connect || f.Need == clients.Reply
-	case noListener, refusesClients:
+	case noListener, refusesClients, mayMisroute:
 		return f.Need == clients.Connect && f.Last-max(f.Since, s.since) >= lasting
 	case dropsLarge:
 		return f.Need == clients.Reply || f.Need == clients.Large
@@ -213,7 +215,7 @@ func (s *symptom) confirmedAt(f clients.Failure) time.Duration {
 func (m *Machine) isRefuted(s *symptom) bool {
 	served, since := m.observer.Served(s.scope), s.since+closeFor
 	switch s.kind {
-	case dropsReplies, hidesClients:
+	case dropsReplies, hidesClients, mayMisroute:
 		return served.Any > since
 	case dropsService:
 		return served.Connected > since || m.peers.havePassed(m.now, s.scope.Service)
@@ -259,7 +261,7 @@ func (m *Machine) isPresumed(s *symptom) bool {
 		return blind || endedWith(served.Large)
 	case dropsReplies, dropsService, dropsSome:
 		return blind
-	case ofServer, noListener, refusesClients, barsMove:
+	case ofServer, noListener, refusesClients, barsMove, mayMisroute:
 	}
 	return false
 }

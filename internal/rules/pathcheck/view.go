@@ -97,10 +97,10 @@ func (m *Machine) probeConditions(probes []fitness.Probe) []node.Condition {
 	return list
 }
 
-// isNote reports whether a symptom costs neither clients nor fitness. An owner's firewall may refuse former clients
-// on purpose.
+// isNote reports whether a symptom costs neither clients nor fitness.
 func (m *Machine) isNote(s *symptom) bool {
-	return s.standing == harmless || s.kind == refusesClients && s.standing == unproven && m.holdsAny(s.scope)
+	mayBeIntended := s.kind == mayMisroute || s.kind == refusesClients && m.holdsAny(s.scope)
+	return s.standing == harmless || s.standing == unproven && mayBeIntended
 }
 
 func (m *Machine) findings() (list []node.Condition) {
@@ -114,11 +114,18 @@ func (m *Machine) findings() (list []node.Condition) {
 		if s.kind.isOfPort() {
 			c.Subject = s.scope.Service.String()
 		}
+		if s.via.IsValid() {
+			c.Peer = s.via.String()
+		}
 		switch s.standing {
 		case harmful:
 			c.Text += "; clients are failing"
 		case harmless:
-			c.Text, c.Todo = c.Text+"; clients are served all the same", ""
+			if s.kind == refusesClients {
+				c.Text += "; other clients are served"
+			} else {
+				c.Text, c.Todo = c.Text+"; clients are served all the same", ""
+			}
 		case unproven, presumed:
 		}
 		list = append(list, c)
@@ -147,8 +154,14 @@ func (m *Machine) failureCondition(f clients.Failure) node.Condition {
 	c := node.Condition{Kind: node.EventPathFinding, Subject: f.Service.String(), Case: fitness.Clients,
 		Critical: isAlarm(f), Remark: !isAlarm(f), SinceAt: f.KnownSince,
 		Text: who + " that used to be served " + what + ", and it is unknown whether the cause is on the directors",
-		Todo: "check the service's program, the firewall and the route of the replies: clusterctl doctor --all. With " +
-			"direct routing, run on each real server: clusterctl doctor --vip " + shellescape.Quote(f.Service.String())}
+		Todo: "check the service's program, the firewall's rules and bans, and the route of the replies: " +
+			"clusterctl doctor --all"}
+	if m.site.vips[f.Service.Addr()].bypassed {
+		c.Todo += ". On each real server, run clusterctl doctor --vip " + shellescape.Quote(f.Service.String())
+	}
+	if isAlarm(f) && len(m.peers.members) > 0 {
+		c.Todo += ". If that finds nothing, try another owner: clusterctl failover " + f.Service.Addr().String()
+	}
 	for _, s := range m.refusals(anyClient) {
 		if s.scope.Has(f.Client) {
 			c.Text, c.Todo = who+" "+what+": "+s.text, s.todo

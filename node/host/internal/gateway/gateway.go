@@ -91,20 +91,26 @@ func test(ctx context.Context, o *pathcheck.Observation, link netlink.Link, asks
 	return errors.Join(err, askErr)
 }
 
+// asking has a lock for each family. A reply does not name its request, so two series must not overlap.
+var asking [2]sync.Mutex
+
 // ask sends requests to the MAC address that the host's own packets go to.
 func ask(o *pathcheck.Observation, link netlink.Link, count int) error {
 	attrs, via := link.Attrs(), o.Route.Gateway
+	turn := &asking[via.BitLen()/128]
+	turn.Lock()
+	defer turn.Unlock()
 	entry := neighbour.Cached(attrs.Index, via)
 	q := neighbour.Question{Link: &net.Interface{Index: attrs.Index, HardwareAddr: attrs.HardwareAddr}, To: via,
-		From: ownAddress(link, via), MACs: [][6]byte{entry.MAC}, Size: o.Size, Every: pingInterval, Timeout: askTimeout}
+		From: ownAddress(link, via), MACs: [][6]byte{entry.MAC, entry.MAC}, Size: o.Size, Every: pingInterval, Timeout: askTimeout}
 	if via.Is6() && !q.From.IsValid() {
 		return nil
 	}
 	if o.Size > 0 {
-		senders, _ := neighbour.Solicit(q) // the small requests meet the same errors, except for the size
-		o.LargeAnswered = len(senders) > 0
+		senders, _ := neighbour.Solicit(q)            // the small requests meet the same errors, except for the size
+		o.LargeAnswered = len(senders) == len(q.MACs) // one reply may be to a request of the kernel
 	}
-	q.Size, q.MACs = 0, slices.Repeat(q.MACs, count)
+	q.Size, q.MACs = 0, slices.Repeat(q.MACs[:1], count)
 	if count > 1 && !entry.Static { // the gateway may have a new MAC address, which the kernel learns from the reply
 		q.MACs[0] = [6]byte{}
 	}

@@ -1,6 +1,7 @@
 package neighbour
 
 import (
+	"encoding/binary"
 	"errors"
 	"net"
 	"net/netip"
@@ -16,9 +17,10 @@ import (
 	"quorate/node/host/internal/neigh"
 )
 
-// Offsets in an Ethernet frame with a neighbour advertisement.
+// Offsets in an Ethernet frame with a message of neighbour discovery.
 const (
 	etherLen                              = 14
+	offLength, offSource                  = etherLen + 4, etherLen + 8
 	offNextHeader, offType, offTarget     = etherLen + 6, etherLen + 40, etherLen + 48
 	neighbourAdvertisement, largestAnswer = 136, 128
 )
@@ -91,11 +93,30 @@ func (q Question) send(fd int, to [6]byte) error {
 	if err != nil {
 		return err
 	}
-	padding := make([]byte, max(0, etherLen+q.Size-len(request))) // receivers ignore the end of a frame
-	if err := neigh.SendFrame(fd, q.Link.Index, append(request, padding...), 0); !errors.Is(err, unix.ENOBUFS) {
+	if err := neigh.SendFrame(fd, q.Link.Index, q.pad(request), 0); !errors.Is(err, unix.ENOBUFS) {
 		return err
 	}
 	return nil // the interface has dropped it
+}
+
+// pad lengthens a request. Receivers ignore the end of a frame, but a bridge with netfilter removes it from an IPv6
+// packet. So a solicitation gets experimental options (RFC 4727), which they ignore too (RFC 4861 4.3).
+func (q Question) pad(request []byte) []byte {
+	const unit, experimental, longest = 8, 253, 255
+	missing := func() int { return max(0, etherLen+q.Size-len(request)) }
+	if q.To.Is6() && missing() >= unit {
+		for missing() >= unit {
+			option := make([]byte, min(missing()/unit, longest)*unit)
+			option[0], option[1] = experimental, byte(len(option)/unit)
+			request = append(request, option...)
+		}
+		be, body := binary.BigEndian, request[offType:]
+		be.PutUint16(request[offLength:], uint16(len(body)))
+		be.PutUint16(body[2:], 0)
+		pseudo := be.AppendUint32(slices.Clone(request[offSource:offType]), uint32(len(body)))
+		be.PutUint16(body[2:], neigh.Checksum(slices.Concat(be.AppendUint32(pseudo, neigh.ProtocolICMPv6), body)))
+	}
+	return append(request, make([]byte, missing())...)
 }
 
 // receive returns the next reply. It also finds one that has arrived while this process was stalled.
