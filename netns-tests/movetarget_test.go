@@ -123,6 +123,11 @@ func TestMoveBehindAllowList(t *testing.T) {
 	time.Sleep(noticed)
 	s.prints("d1", "drain d1 --yes", 7, "has a firewall that refuses the owner's clients")
 
+	admit("d2", "0.0.0.0/0")
+	s.sh("d2", "iptables -I OUTPUT -d 203.0.113.0/24 -j DROP")
+	s.prints("d1", "drain d1 --yes", 7, "has a firewall that refuses the owner's clients")
+	admit("d2", "192.168.2.208/30") // this replaces iptables' table too
+
 	// The operator insists, and then does what status advises.
 	s.prints("d1", "failover VI_1 --force --yes", 1, "have not passed again")
 	s.comesToPrint(20*time.Second, "d1", "status", "CRITICAL", "failover --undo VI_1")

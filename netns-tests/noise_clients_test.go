@@ -95,6 +95,14 @@ func (s *graySite) turnsBad(v visitor, host, command string) (stop func()) {
 	return stop
 }
 
+func together(stops ...func()) func() {
+	return func() {
+		for _, stop := range stops {
+			stop()
+		}
+	}
+}
+
 // noise is a kind of client that is no fault of the directors.
 type noise struct {
 	name  string
@@ -117,11 +125,7 @@ var (
 			v.every = time.Second
 			stops = append(stops, s.visit(v))
 		}
-		return func() {
-			for _, stop := range stops {
-				stop()
-			}
-		}
+		return together(stops...)
 	}}
 	noises = []noise{deafClient, spoofedSYNs, localMonitor, oldConnection,
 		{"fast-open", func(s *graySite) func() {
@@ -162,9 +166,8 @@ var (
 		}},
 		{"subnet", func(s *graySite) func() { // the clients who were served before still pass
 			s.sh("gw", "ip route add 100.64.0.0/24 dev client")
-			stops := []func(){s.visit(s.remote("100.64.0.1"))}
-			stops = append(stops, s.turnsBad(s.remote("100.64.0.2"), "d1", early+"-s 100.64.0.0/24 -j DROP"))
-			return func() { stops[0](); stops[1]() }
+			return together(s.visit(s.remote("100.64.0.1")), s.visit(s.remote("100.64.0.2")),
+				s.turnsBad(s.remote("100.64.0.3"), "d1", early+"-s 100.64.0.0/24 -j DROP"))
 		}},
 		{"other-port", func(s *graySite) func() {
 			v := s.remote("203.0.113.28")

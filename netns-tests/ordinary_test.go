@@ -179,6 +179,10 @@ func TestOverlappingBridge(t *testing.T) {
 func TestGatewayThatDoesNotForward(t *testing.T) {
 	t.Parallel()
 	s := startOrdinarySite(t, ordinaryHost{}, false)
+	s.sh("d2", "ip route replace default via "+addresses["d1"])
+	s.comesToPrint(10*time.Second, "d1", "drain d1", "may have a fault on the path to its gateway")
+	s.sh("d2", "ip route replace "+gatewayRoute)
+	s.comesToPrint(10*time.Second, "d1", "status", "!has changed")
 	s.playOrdinaryFault(command(grayFault{name: "misroute", limit: 30 * time.Second, named: "has changed from 192.168.2.1 to"},
 		"ip route replace default via "+addresses["d2"], "ip route replace "+gatewayRoute))
 }

@@ -134,12 +134,11 @@ func (h *grayHost) examine(a pathcheck.Examine) (e pathcheck.Examined) {
 	for _, c := range a.Clients {
 		admission := pathcheck.Admission{Client: c}
 		closed := h.has(grayFirewall, grayWrongFinding) || c.Routed && h.has(grayAllowList)
-		if closed || h.r.suffers(c.Addr, bannedSubnet) {
+		admission.Alone = !closed && h.r.suffers(c.Addr, banned)
+		if closed || admission.Alone || h.r.suffers(c.Addr, bannedSubnet) {
 			admission.RefusedBy = "a chain"
 		}
-		if closed || !h.r.suffers(c.Addr, banned) {
-			e.Admissions = append(e.Admissions, admission)
-		}
+		e.Admissions = append(e.Admissions, admission)
 	}
 	return e
 }

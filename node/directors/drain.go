@@ -122,6 +122,8 @@ func (d All) move(instance, from, to string, automatic bool) (Move, error) {
 		Back: from != "" && d.settles(to, instance, endsWith(from)).Name == from}
 	if s.Fitness.Verdict == fitness.Unfit {
 		m.Unfit = s.Fitness.String()
+	} else if in.Fitness != nil && fitness.OfLink(in.Fitness.Suspect) {
+		m.Unfit = "may have a fault on the path to its gateway"
 	}
 	const anyway = ". To move the VIP anyway, add --force"
 	examine := "to see what to fix, run clusterctl status and clusterctl doctor " + shellescape.Quote(to)

@@ -169,6 +169,16 @@ func (o *Observer) Forget(retired func(service netip.AddrPort) bool) {
 	maps.DeleteFunc(o.groups, func(c Client, _ *group) bool { return retired(c.Service) })
 }
 
+// ForgetClient treats a client as one that has never been served.
+func (o *Observer) ForgetClient(c Client) {
+	delete(o.served, c)
+	if g := o.groups[c.Group()]; g != nil {
+		for k := range g.stalls {
+			g.stalls[k].forget(c.Addr)
+		}
+	}
+}
+
 // ForgetFailures ends all current failures, as after the repair of their cause.
 func (o *Observer) ForgetFailures() {
 	for _, g := range o.groups {

@@ -44,8 +44,12 @@ func (s *stall) add(x outcome, known bool) {
 	if s.sufferers(x.at) == 0 {
 		s.knownSince = x.at
 	}
-	s.known = slices.DeleteFunc(s.known, func(o sufferer) bool { return o.addr == x.client })
+	s.forget(x.client)
 	s.known = append(s.known[max(0, len(s.known)-Crowd+1):], sufferer{x.client, x.at})
+}
+
+func (s *stall) forget(a netip.Addr) {
+	s.known = slices.DeleteFunc(s.known, func(o sufferer) bool { return o.addr == a })
 }
 
 func (s *stall) sufferers(now time.Duration) (n int) {

@@ -67,7 +67,7 @@ type Examined struct {
 	Waiting []Waiting
 	// Restricted are those of Examine.Screened that the firewall closes to unknown addresses.
 	Restricted []netip.AddrPort
-	// Admissions has those of Examine.Clients that the firewall does not ban by their own address.
+	// Admissions has those of Examine.Clients that are not this host.
 	Admissions []Admission
 	// Certificates has those of Examine.TLS that accept connections.
 	Certificates []Certificate
@@ -83,6 +83,7 @@ type Waiting struct {
 type Admission struct {
 	clients.Client
 	RefusedBy string // a chain, or ""
+	Alone     bool   // the address beside it is admitted, so this is a ban
 }
 
 // Certificate is what a program on this host presents.

@@ -32,6 +32,22 @@ func (m *Machine) knownClients(wanted func(clients.Client) bool) []clients.Clien
 	})
 }
 
+// bans reports whether a client is refused by a rule that spares unknown addresses, and a known client like it.
+func (e Examined) bans(a Admission) bool {
+	spared := func(o Admission) bool { return o.RefusedBy == "" && o.Group() == a.Group() }
+	singledOut := a.Alone || !slices.Contains(e.Restricted, a.Service)
+	return a.RefusedBy != "" && singledOut && slices.ContainsFunc(e.Admissions, spared)
+}
+
+// forgetBanned keeps the clients that this owner bans from counting as a crowd.
+func (m *Machine) forgetBanned(e Examined) {
+	for _, a := range e.Admissions {
+		if m.held[a.Service.Addr()] && e.bans(a) {
+			m.observer.ForgetClient(a.Client)
+		}
+	}
+}
+
 // refusals returns the groups whose known clients the firewall refuses: most of them, if it refuses unknown addresses
 // too, and otherwise all. Any other rule is a ban. Only some refused clients count.
 func (m *Machine) refusals(counts func(clients.Client) bool) (list []symptom) {
@@ -44,8 +60,7 @@ func (m *Machine) refusals(counts func(clients.Client) bool) (list []symptom) {
 		}
 	}
 	for _, a := range m.host.Admissions {
-		isBan := admitted[a.Group()] > 0 && !slices.Contains(m.host.Restricted, a.Service)
-		if a.RefusedBy == "" || !counts(a.Client) || isBan || refused[a.Group()] <= admitted[a.Group()] {
+		if a.RefusedBy == "" || !counts(a.Client) || m.host.bans(a) || refused[a.Group()] <= admitted[a.Group()] {
 			continue
 		}
 		s, who := m.serviceSymptom(fitness.Refusal, refusesClients, a.Service), "the clients on the link"

@@ -89,13 +89,23 @@ func (m *Machine) examine() {
 	h, site := &m.host, m.site
 	h.reads = m.dueCertificates()
 	known := m.knownClients(func(c clients.Client) bool { return c.Service.Port() != 0 })
-	m.do(Examine{Local: site.local(), Screened: site.screened, Clients: known, TLS: h.reads,
+	m.do(Examine{Local: m.localPorts(), Screened: site.screened, Clients: known, TLS: h.reads,
 		Dev: func(a netip.Addr) string { return site.vips[a].dev }})
 	h.running, h.began, h.rereads, h.awaited = true, m.now, false, false
 }
 
+// localPorts returns the declared ports that a program on this host serves, and not IPVS.
+func (m *Machine) localPorts() []netip.AddrPort {
+	return slices.DeleteFunc(m.site.local(), func(t netip.AddrPort) bool {
+		_, balanced := m.balancer.WouldServe(t, 0)
+		return balanced
+	})
+}
+
 func (m *Machine) recordExamined(ev Examined) {
 	h := &m.host
+	m.forgetBanned(ev)
+	ev.Admissions = slices.DeleteFunc(ev.Admissions, func(a Admission) bool { return a.Alone })
 	h.record(m.now, ev)
 	m.recordCertificates(ev.Certificates)
 	pause, confirms := examineEvery, false

@@ -32,7 +32,7 @@ const (
 	dropsLarge                   // a client that waits for a large reply may send nothing
 	dropsSome                    // single successes refute nothing
 	hidesClients                 // clients do not arrive, so their absence refutes nothing
-	mayMisroute                  // like dropsReplies, but it is a note unless clients fail for a while
+	mayMisroute                  // like dropsReplies, but it is a note unless served clients give way to failing ones
 	dropsUnseen                  // it concerns UDP or SCTP, which the observer does not follow
 	ofServer                     // it is no fault of this host
 	noListener
@@ -156,10 +156,11 @@ func (m *Machine) judgeSymptom(s *symptom) {
 	holds := m.holdsAny(s.scope)
 	v.refuted = holds && (v.refuted || m.isRefuted(s))
 	excused := v.refuted || v.harmlessAt != 0 || m.isExcused(s)
+	wasIdle := s.kind == mayMisroute && m.observer.Served(s.scope).Any < s.since-servedLife
 	for _, f := range m.watch.failures {
 		onlyStrangers := f.Known == 0 && f.Need != clients.FirstTry
 		outweighed := v.refuted && !s.kind.sparesSome() || excused && onlyStrangers
-		if s.explains(f) && !outweighed {
+		if s.explains(f) && !outweighed && !wasIdle {
 			s.failures = append(s.failures, f)
 			v.provenAt = max(v.provenAt, s.confirmedAt(f))
 		}

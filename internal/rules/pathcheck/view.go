@@ -186,6 +186,8 @@ func (m *Machine) facts() (r fitness.Report) {
 		unconfirmed := s.standing == unproven && s.provenAt == 0
 		awaitsClients := unconfirmed && m.holdsAny(s.scope) && m.seesClients(s.scope.VIPs)
 		switch {
+		case s.kind == mayMisroute && s.standing == unproven && !m.holdsAny(s.scope): // a planned move warns of it
+			update(s.scope.VIPs, func(f *fitness.Facts) { f.Suspect = s.finding })
 		case m.isNote(&s) || s.kind == ofServer || s.common, awaitsClients && s.kind.isOfPort():
 		case awaitsClients:
 			update(s.scope.VIPs, func(f *fitness.Facts) { f.Suspect = s.finding })

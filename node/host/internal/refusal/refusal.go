@@ -19,6 +19,7 @@ type host struct {
 	rules    *firewall.Ruleset
 	addrs    map[string][]netip.Prefix
 	dev      func(vip netip.Addr) string
+	local    []netip.AddrPort // see pathcheck.Examine
 	ownTable string
 }
 
@@ -28,7 +29,7 @@ func Find(f doctor.Facts, a pathcheck.Examine, ownTable string) (restricted []ne
 	if err != nil {
 		return nil, nil
 	}
-	h := host{rules, map[string][]netip.Prefix{}, a.Dev, ownTable}
+	h := host{rules, map[string][]netip.Prefix{}, a.Dev, a.Local, ownTable}
 	for name, i := range f.Interfaces {
 		h.addrs[name] = i.Addrs
 	}
@@ -40,8 +41,8 @@ func Find(f doctor.Facts, a pathcheck.Examine, ownTable string) (restricted []ne
 	for _, c := range a.Clients {
 		by := h.refuses(c.Addr, c.Service)
 		banned := by != "" && h.refuses(clients.Beside(c.Addr), c.Service) == ""
-		if !banned && !h.has(c.Addr) {
-			list = append(list, pathcheck.Admission{Client: c, RefusedBy: by})
+		if !h.has(c.Addr) {
+			list = append(list, pathcheck.Admission{Client: c, RefusedBy: by, Alone: banned})
 		}
 	}
 	return restricted, list
@@ -56,10 +57,16 @@ func (h host) has(a netip.Addr) bool {
 	return false
 }
 
-// refuses returns the chain that drops a client's SYN, or "". The zero address is one that no rule names.
+// refuses returns the chain that drops a client's SYN or a local program's answer, or "". The zero address is
+// one that no rule names.
 func (h host) refuses(from netip.Addr, to netip.AddrPort) string {
 	fate := h.rules.Follow(firewall.Packet{Hook: firewall.Input, In: h.dev(to.Addr()), Src: from, Dst: to.Addr(),
 		Proto: unix.IPPROTO_TCP, DPort: int(to.Port()), Flags: "syn", State: "new"}, h.addrs)
+	if slices.Contains(h.local, to) && !fate.Translated {
+		reply := h.rules.Follow(firewall.Packet{Hook: firewall.Output, Out: h.dev(to.Addr()), Src: to.Addr(), Dst: from,
+			Proto: unix.IPPROTO_TCP, SPort: int(to.Port()), Flags: "synack", State: "established"}, h.addrs)
+		fate.Drops, fate.Doubts = append(fate.Drops, reply.Drops...), append(fate.Doubts, reply.Doubts...)
+	}
 	for _, d := range fate.Doubts {
 		if d.AllowList {
 			fate.Drops = append(fate.Drops, d.Drop)
