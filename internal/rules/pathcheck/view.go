@@ -160,7 +160,8 @@ func (m *Machine) failureCondition(f clients.Failure) node.Condition {
 		c.Todo += ". On each real server, run clusterctl doctor --vip " + shellescape.Quote(f.Service.String())
 	}
 	if isAlarm(f) && len(m.peers.members) > 0 {
-		c.Todo += ". If that finds nothing, try another owner: clusterctl failover " + f.Service.Addr().String()
+		c.Todo += ". If that finds nothing, try another owner: clusterctl failover " +
+			shellescape.Quote(f.Service.Addr().String())
 	}
 	for _, s := range m.refusals(anyClient) {
 		if s.scope.Has(f.Client) {

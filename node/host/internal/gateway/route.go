@@ -22,7 +22,7 @@ func standIn(six bool) netip.Addr {
 // replyRoute returns the route of a packet from a VIP to a client, or nil if there is none.
 func replyRoute(vip, client netip.Addr) (*netlink.Route, error) {
 	routes, err := netlink.RouteGetWithOptions(client.AsSlice(), &netlink.RouteGetOptions{SrcAddr: vip.AsSlice()})
-	if isUnrouted(err) && vip.Is4() && !IsLocal(vip) { // IPv4 accepts only a local source
+	if isUnrouted(err) && vip.Is4() && !isLocal(vip) { // IPv4 accepts only a local source
 		return backupRoute(vip, client)
 	}
 	return firstRoute(routes, err)
@@ -51,8 +51,7 @@ func firstRoute(routes []netlink.Route, err error) (*netlink.Route, error) {
 	return &routes[0], nil
 }
 
-// IsLocal reports whether this host has an address.
-func IsLocal(a netip.Addr) bool {
+func isLocal(a netip.Addr) bool {
 	routes, err := netlink.RouteGet(a.AsSlice())
 	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 }

@@ -12,7 +12,7 @@ import (
 
 	"quorate/internal/rules/pathcheck"
 	"quorate/node/host/internal/conntable"
-	"quorate/node/host/internal/gateway"
+	"quorate/node/host/rtnetlink"
 )
 
 const timeout = time.Second
@@ -77,7 +77,7 @@ func localEnd(service netip.AddrPort, listening []netip.AddrPort) (to netip.Addr
 	for _, l := range listening {
 		switch {
 		case l == service:
-			return service, gateway.IsLocal(service.Addr())
+			return service, rtnetlink.IsLocal(service.Addr())
 		case l.Port() == service.Port() && l.Addr().IsUnspecified():
 			to, found = netip.AddrPortFrom(loopback, l.Port()), true
 		}
