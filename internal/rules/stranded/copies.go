@@ -48,6 +48,14 @@ func (m *Machine) anyLive(a netip.Addr, is func(role) bool) bool {
 	})
 }
 
+// anyUnreached reports whether the director that serves a VIP has failed to reach some of its former clients.
+func (m *Machine) anyUnreached(a netip.Addr) bool {
+	return slices.ContainsFunc(m.copies, func(c *listCopy) bool {
+		e := c.entry(a)
+		return e != nil && c.live(m.now) && e.Unreached
+	})
+}
+
 func (m *Machine) copyOf(member string, life uint64) *listCopy {
 	for _, c := range m.copies {
 		if c.member == member && c.life == life {
@@ -70,7 +78,7 @@ func (m *Machine) hearNotice(ev Heard) {
 		c = &listCopy{member: ev.Member, life: n.Life}
 		m.copies = append(m.copies, c)
 	}
-	spared := slices.DeleteFunc(slices.Clone(m.vips), func(v *vip) bool { return !c.spares(v) })
+	spared := slices.DeleteFunc(slices.Clone(m.vips), func(v *vip) bool { return !m.spares(c, v) })
 	c.heard, c.entries = m.now, n.VIPs
 	for p := range pageCount {
 		if n.sum(p) == 0 {
@@ -78,7 +86,7 @@ func (m *Machine) hearNotice(ev Heard) {
 		}
 		c.missing[p] = n.sum(p) != c.book.sums[p]
 	}
-	if slices.ContainsFunc(spared, func(v *vip) bool { return !c.spares(v) }) {
+	if slices.ContainsFunc(spared, func(v *vip) bool { return !m.spares(c, v) }) {
 		m.judgeRivals()
 		m.offerCopy(c)
 	}

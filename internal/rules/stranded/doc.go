@@ -9,6 +9,7 @@
 //	own.go       the owner lists its connections, and closes them once it has a successor
 //	notice.go    every director publishes its role for each VIP, and a checksum for each page of its list
 //	copies.go    the others fetch the pages that differ, and keep them when the director falls silent
+//	orphans.go   they hand the list of a rebooted owner back to it
 //	rivals.go    the new owner makes sure that no other director still has the VIP
 //	release.go   it tickles the clients, and counts the results
 //

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -36,22 +37,27 @@ type Machine struct {
 // vip is the state of one VIP on this host.
 type vip struct {
 	VIP
-	standing Standing
-	present  bool
-	mac      MAC
+	standing  Standing
+	informed  bool // the standing has arrived
+	present   bool
+	mac       MAC
+	lost      []Conn // it has closed them for a successor, and the VIP has returned
+	unreached bool   // see entry.Unreached
 	tenure
 	rivalry
 }
 
 func (v *vip) held() bool { return v.standing.isMaster() && v.present }
 
+// role is away only if the instance is known to be neither MASTER nor BACKUP. The standing and the address arrive
+// separately, so the address may already have left a MASTER.
 func (v *vip) role() role {
 	switch {
 	case v.unrivalled:
 		return serves
 	case v.held():
 		return holds
-	case v.standing == Standby:
+	case v.standing != Away || !v.informed:
 		return standby
 	}
 	return away
@@ -102,6 +108,7 @@ func (m *Machine) advance() {
 		m.forgetSilent()
 	}
 	m.judgeRivals()
+	m.adoptOrphans()
 	m.yield()
 	m.advanceRelease()
 	m.startScans()
@@ -152,6 +159,10 @@ func (m *Machine) updateVIPs() {
 			v.rescan()
 			moved = true
 		}
+		if standing.isMaster() && v.closed {
+			v.lost, v.closed = slices.Concat(v.conns[:]...), false
+		}
+		v.informed = m.standings != nil
 		v.standing, v.present, v.mac = standing, present, cmp.Or(mac, v.mac)
 	}
 	if m.changed = true; moved && m.marks {
@@ -178,6 +189,7 @@ func (m *Machine) publish(always bool) {
 	var entries []entry
 	for _, v := range m.vips {
 		e := entry{VIP: v.Addr, Role: v.role(), Lists: v.lists(), Excess: v.unlisted}
+		e.Unreached = v.unrivalled && v.unreached
 		if e.Role.hasVIP() || e.Lists {
 			e.MAC = v.mac[:]
 		}
@@ -201,7 +213,7 @@ func (m *Machine) shutdown() {
 		if !v.byDefault && hasSuccessor && (v.held() || v.lists() && !v.closed) {
 			leaving[v.Addr] = v.VIP
 		}
-		v.standing, v.unrivalled = Away, false
+		v.standing, v.informed, v.unrivalled = Away, true, false
 	}
 	if m.stopped = true; len(m.vips) > 0 {
 		m.publish(false)

@@ -37,6 +37,7 @@ type director struct {
 	name     string
 	sockets  []Conn
 	dead     bool
+	unrouted bool // its tickles reach no client
 	scanCost time.Duration
 	counters Counters
 	scans    int
@@ -138,7 +139,7 @@ func (b *bench) act(d *director, a Action) {
 
 func (b *bench) tickle(d *director, conns []Conn) (answers Answers) {
 	for _, c := range conns {
-		if b.passes() {
+		if b.passes() && !d.unrouted {
 			answers = append(answers, Answer{Conn: c, Ends: !b.open[c]})
 			if !b.muted && !slices.Contains(d.sockets, c) {
 				delete(b.open, c)

@@ -50,8 +50,11 @@ type entry struct {
 	MAC    []byte     `json:"mac,omitempty"`   // that answers, or has last answered, for the VIP
 	Lists  bool       `json:"lists,omitempty"` // the pages have connections of the VIP
 	Excess int        `json:"excess,omitempty"`
+	// Unreached says that some clients of the former owners have not answered this one.
+	Unreached bool `json:"unreached,omitempty"`
 
-	absent bool // the silent director has not answered for the VIP
+	handled bool // this host has begun to release the connections, or has adopted them
+	absent  bool // the silent director has not answered for the VIP
 }
 
 // maxExcess keeps sums of a peer's counts from overflowing.

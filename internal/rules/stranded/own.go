@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// keepList is how long a former owner offers its list after it has learned of its successor.
+// keepList is how long a former owner offers its list after it has learned of its successor. It offers it
+// for longer if the successor has not reached all clients.
 const keepList = 30 * time.Second
 
 // own is this director's list.
@@ -176,7 +177,7 @@ func (m *Machine) yield() {
 		if served && !v.closed && !v.present {
 			lost[v.Addr], v.closed = v.VIP, true
 		}
-		if v.succeeded && m.now-v.succeededAt >= keepList {
+		if v.succeeded && m.now-v.succeededAt >= keepList && !m.anyUnreached(v.Addr) {
 			v.tenure = tenure{}
 			m.bind()
 		}

@@ -73,7 +73,8 @@ type release struct {
 	checkedBy         [sources]int // the scans for checking
 }
 
-// offerAll begins to release the other directors' clients of VIPs that this host has won.
+// offerAll begins to release the clients of VIPs that this host has won: those of the other directors, and those whose
+// connections it has closed itself.
 func (m *Machine) offerAll(won []*vip) {
 	r := &m.release
 	for c, state := range r.clients { // an earlier move's results say nothing about this one
@@ -84,10 +85,18 @@ func (m *Machine) offerAll(won []*vip) {
 	for _, c := range m.copies {
 		m.offerCopy(c)
 		for _, v := range won {
-			if e := c.entry(v.Addr); e != nil && e.Excess > 0 {
+			e := c.entry(v.Addr)
+			if e == nil {
+				continue
+			}
+			if e.handled = !m.spares(c, v); e.Excess > 0 {
 				r.tallyOf(v.Instance, false).OverLimit += e.Excess
 			}
 		}
+	}
+	for _, v := range won {
+		m.offer(&listCopy{}, v.lost)
+		v.lost, v.unreached = nil, false
 	}
 }
 
@@ -102,7 +111,7 @@ func (m *Machine) offer(of *listCopy, conns []Conn) {
 	r := &m.release
 	for _, c := range conns {
 		v := m.byAddr[c.VIP()]
-		if v == nil || !v.unrivalled || of.spares(v) {
+		if v == nil || !v.unrivalled || m.spares(of, v) {
 			continue
 		}
 		if !v.serves(c.port) || !isRemote(c) || r.clients[c] != nil {
@@ -239,6 +248,7 @@ func (m *Machine) needsTickle(c *client) bool {
 	lost := v == nil || !v.unrivalled          // the next owner has its own copy
 	if overdue := c.silent == promptSilent || c.answers == maxAnswers; overdue && !c.tally.late && !lost {
 		m.release.postpone(c)
+		v.unreached = true
 	}
 	switch {
 	case confirmed || lost:

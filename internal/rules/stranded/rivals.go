@@ -33,10 +33,13 @@ type rivalry struct {
 // of two primaries is stale, and the election does not know which. So the VIP may soon return.
 func (v *vip) staysPrimary(r role) bool { return v.byDefault && r == standby }
 
-// spares reports whether another director's connections to a VIP are left alone for that reason.
-func (c *listCopy) spares(v *vip) bool {
-	e := c.entry(v.Addr)
-	return e != nil && !e.absent && v.staysPrimary(e.Role)
+// spares reports whether the connections of a copy are left alone for that reason. A later life of the same director
+// speaks for it, because a restart ends no connection.
+func (m *Machine) spares(of *listCopy, v *vip) bool {
+	return slices.ContainsFunc(m.copies, func(c *listCopy) bool {
+		e, speaks := c.entry(v.Addr), c == of || c.member == of.member && c.live(m.now)
+		return speaks && e != nil && !e.absent && v.staysPrimary(e.Role)
+	})
 }
 
 // holders returns the copies whose director may have a VIP. Until this host has won, that includes a silent one with
