@@ -100,6 +100,16 @@ func Destroy(list []Socket) (missing []int, err error) {
 	return missing, nil
 }
 
+// Exists reports whether a connection is open on this host. After an error it says yes.
+func Exists(s Socket) bool {
+	nl, err := open(unix.NETLINK_SOCK_DIAG)
+	if err != nil {
+		return true
+	}
+	defer nl.close()
+	return nl.isConnected(&s)
+}
+
 func isGone(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) }
 
 // isConnected looks a socket up, and gives it the cookie of the one that it finds.

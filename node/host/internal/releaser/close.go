@@ -38,7 +38,10 @@ func (r *Releaser) close(services stranded.Services, targets *conntable.Targets)
 	})
 	var errs []error
 	for _, vip := range vips {
-		direct, err := whileAway(vip, sockets[vip], destroy)
+		direct, err := whileAway(vip, sockets[vip], func(list []conntable.Socket) error {
+			_, err := conntable.Destroy(list)
+			return errors.Join(err, resetContained(ofContainers(list, targets)))
+		})
 		translated, natErr := whileAway(vip, published[vip], closePublished)
 		if errs = append(errs, err, natErr); direct+translated > 0 {
 			r.host.Log.Info("closed the connections to a VIP that has moved", "instance", services[vip].Instance,
@@ -62,11 +65,6 @@ func whileAway[C any](vip netip.Addr, list []C, end func([]C) error) (ended int,
 		ended += len(batch)
 	}
 	return ended, nil
-}
-
-func destroy(list []conntable.Socket) error {
-	_, err := conntable.Destroy(list)
-	return err
 }
 
 // closePublished ends connections with DNAT. A target on this host has a socket here. One in a container is tickled and

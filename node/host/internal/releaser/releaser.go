@@ -3,11 +3,14 @@ package releaser
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/vishvananda/netlink"
 
 	"quorate/config"
 	"quorate/internal/rules/stranded"
@@ -45,6 +48,7 @@ type Releaser struct {
 	settings
 	unwatch context.CancelFunc
 	wire    wire
+	links   map[netip.Addr]netlink.Link // of the VIPs that are present
 }
 
 type settings struct {
@@ -193,6 +197,9 @@ func (r *Releaser) configure(s settings) {
 }
 
 func (r *Releaser) step(ev stranded.Event) {
+	if present, is := ev.(stranded.Present); is {
+		r.links = linksOf(slices.Collect(maps.Keys(present)))
+	}
 	r.machine.Step(clock.Instant(), ev)
 	for _, a := range r.machine.Ready() {
 		r.act(a)
@@ -207,6 +214,9 @@ func (r *Releaser) act(a stranded.Action) {
 	case stranded.ReadCounters:
 		ipv6 := slices.ContainsFunc(r.site.Addrs(), netip.Addr.Is6)
 		r.step(conntable.ReadCounters(ipv6))
+		if hasNewMAC(r.links) {
+			r.step(presentOf(slices.Collect(maps.Keys(r.links))))
+		}
 	case stranded.Scan:
 		go func() { r.post(r.scan(a, &targets)) }()
 	case stranded.Seek:
@@ -214,6 +224,9 @@ func (r *Releaser) act(a stranded.Action) {
 	case stranded.Tickle:
 		r.host.Busy()
 		r.remarks.failed(sending, r.wire.tickle(r.site.Addrs(), a))
+		if answers := endLocal(a.Broad); len(answers) > 0 {
+			r.step(answers)
+		}
 	case stranded.Reset:
 		r.wire.reset(a)
 	case stranded.Close:

@@ -39,6 +39,20 @@ func macOf(l netlink.Link) (mac stranded.MAC) {
 	return mac
 }
 
+// hasNewMAC reports whether the MAC address of one of some links has changed, as a bond's can.
+func hasNewMAC(links map[netip.Addr]netlink.Link) bool {
+	asked := map[int]bool{}
+	for _, was := range links {
+		if index := was.Attrs().Index; !asked[index] {
+			asked[index] = true
+			if now, err := netlink.LinkByIndex(index); err == nil && macOf(now) != macOf(was) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // isAway reports whether this host certainly lacks an address.
 func isAway(vip netip.Addr) bool {
 	all, err := rtnetlink.Networks()
