@@ -123,17 +123,6 @@ func (r *releaser) claimed(a netip.Addr, mac wire.MAC) {
 	}
 }
 
-// capture passes on the segments for the local service.
-func (r *releaser) capture(f *wire.Frame) {
-	if r == nil {
-		return
-	}
-	if t, _, err := wire.ParseTCP(f.IP.Src, f.IP.Dst, f.Payload); err == nil && t.Dst == kernel.LocalPort {
-		c := stranded.ConnOf(netip.AddrPortFrom(f.IP.Dst, t.Dst), netip.AddrPortFrom(f.IP.Src, t.Src))
-		r.post(0, stranded.Answers{{Conn: c, Ends: t.Flags&(wire.RST|wire.SYN) != 0, Expects: t.Ack}})
-	}
-}
-
 func (r *releaser) step(ev stranded.Event) {
 	r.m.Step(r.d.k.Mono(), ev)
 	for _, a := range r.m.Ready() {
@@ -159,24 +148,14 @@ func (r *releaser) act(a stranded.Action) {
 	case stranded.Seek:
 		r.seek(a)
 	case stranded.Tickle:
-		for _, c := range slices.Concat(a.Narrow, a.Broad) {
-			r.send(c, wire.SYN|wire.ACK)
-		}
+		r.tickle(a)
 	case stranded.Reset:
-		for _, answer := range a.Answers {
-			r.send(answer.Conn, wire.RST)
-		}
+		r.reset(a)
 	case stranded.Close:
 		r.close(a)
 	case stranded.Report:
 		r.d.w.log.Report(r.d.Name, a.Entry())
 	}
-}
-
-func (r *releaser) send(c stranded.Conn, flags uint8) {
-	s := kernel.Socket{Local: c.Service(), Remote: c.Client()}
-	r.d.w.judgeTickle(r.d, s)
-	r.d.k.SendSegment(s, flags)
 }
 
 func (r *releaser) seek(a stranded.Seek) {

@@ -11,7 +11,8 @@
 //	copies.go    the others fetch the pages that differ, and keep them when the director falls silent
 //	orphans.go   they hand the list of a rebooted owner back to it
 //	rivals.go    the new owner makes sure that no other director still has the VIP
-//	release.go   it tickles the clients, and counts the results
+//	offer.go     it picks the clients that it may release
+//	release.go   it tickles them, and counts the results
 //
 // The lists travel on the members' streams and stay in memory. They need neither quorum nor a store, and an external
 // etcd never sees a client's address.

@@ -37,18 +37,6 @@ type Scanned struct {
 	Cost   time.Duration // CPU time
 }
 
-// Sought answers a Seek.
-type Sought struct {
-	VIPs   []netip.Addr
-	Claims []Claim
-}
-
-// Claim is another host's answer for a VIP.
-type Claim struct {
-	VIP netip.Addr
-	MAC MAC
-}
-
 // Answers are segments that have arrived for the VIPs since a Tickle.
 type Answers []Answer
 
@@ -92,9 +80,6 @@ type Scan struct {
 	Source   Source
 	Services Services
 }
-
-// Seek asks by ARP or neighbour discovery which other hosts have some VIPs. Sought answers within SeekWait.
-type Seek struct{ VIPs []netip.Addr }
 
 // Tickle prompts clients for Answers. Each gets a SYN+ACK, which Linux's connection tracking lets pass whatever its
 // numbers are. The clients in Broad also get BroadACKs bare ACKs, for firewalls that drop the SYN+ACK.
