@@ -178,6 +178,7 @@ const (
 	EventVRRPHigherPriority    = event.EventVRRPHigherPriority
 	EventVRRPInit              = event.EventVRRPInit
 	EventVRRPInterval          = event.EventVRRPInterval
+	EventVRRPIsolated          = event.EventVRRPIsolated
 	EventVRRPLapse             = event.EventVRRPLapse
 	EventVRRPLeft              = event.EventVRRPLeft
 	EventVRRPLooped            = event.EventVRRPLooped
@@ -437,6 +438,7 @@ type (
 	Neighbours     = event.Neighbours
 	Sought         = event.Sought
 	AskSegment     = event.AskSegment
+	AskNeighbour   = event.AskNeighbour
 	ARPObservation = event.ARPObservation
 	Claims         = event.Claims
 	PeerQuery      = event.PeerQuery

@@ -73,6 +73,8 @@ func (d *daemon) act(p *process, a node.Action) {
 			p.sought = d.w.Now()
 			d.k.Probe(n, a.Addr)
 		}
+	case node.AskNeighbour:
+		d.askNeighbour(p, a)
 	case node.RunScript:
 		d.runScript(p, a)
 	case node.WatchTrackers:

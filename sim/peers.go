@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/rules/isolation"
 	"quorate/node"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/internal/sched"
@@ -66,6 +67,37 @@ func (d *daemon) testified(from *daemon, data []byte) {
 		t.From = from.Name
 		d.feed(t)
 	}
+}
+
+// askNeighbour asks by ARP, because every simulated host has an IPv4 address.
+func (d *daemon) askNeighbour(p *process, a node.AskNeighbour) {
+	n := d.k.NIC(a.Interface)
+	if n == nil {
+		return
+	}
+	if known := d.k.KnownHosts(n); !a.Addr.IsValid() && len(known) > 0 {
+		a.Addr = known[a.Turn%len(known)]
+	}
+	if !a.Addr.Is4() {
+		return
+	}
+	d.k.Solicit(n, a.Addr, func() {
+		if d.proc == p && d.works() {
+			d.feed(node.Answered{Interface: a.Interface, Addr: a.Addr})
+		}
+	})
+}
+
+// stances returns what the director has published about its elections.
+func (d *daemon) stances() map[string]isolation.Stance {
+	if d.conf == nil || !d.ours {
+		return nil
+	}
+	stances := map[string]isolation.Stance{}
+	for _, c := range d.conf.Instances {
+		stances[c.Name] = isolation.StanceOf(c)
+	}
+	return stances
 }
 
 // seekSpan is for how long answers are looked for.

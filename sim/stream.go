@@ -108,7 +108,7 @@ func (d *daemon) neighbours() (ev node.Neighbours) {
 		if o == d {
 			continue
 		}
-		n := node.Neighbour{Name: o.Name, Generation: d.runs[o.Name]}
+		n := node.Neighbour{Name: o.Name, Generation: d.runs[o.Name], Stances: o.stances()}
 		for _, nic := range o.k.NICs() {
 			n.Sources = append(n.Sources, nic.Base.Addr(), nic.MAC.LinkLocal())
 			n.MACs = append(n.MACs, node.MAC(nic.MAC))

@@ -34,6 +34,9 @@ type Limits struct {
 	// YieldAfterStall makes a MASTER that wakes from a stall yield to any successor, which then keeps
 	// the connections that it accepted. Otherwise priorities decide, as in keepalived.
 	YieldAfterStall bool
+	// Isolated, unless it is 0, is the priority that a MASTER advertises because it reaches no other host. It yields to
+	// any MASTER with a higher one. Between two with the same, the true priorities decide.
+	Isolated uint8
 }
 
 // Directive is a Claim, YieldTo, ExtendTimer, ShortenTimer, Delivery or Reannounce.
@@ -99,6 +102,7 @@ func (i *Instance) Limits() Limits { return i.limits }
 
 func (i *Instance) constrain(c Constrain) {
 	i.limits.YieldAfterStall = c.Limits.YieldAfterStall
+	i.setIsolated(c.Limits.Isolated)
 	i.setNoPreempt(c.Limits.NoPreempt)
 	i.setForbid(c.Limits)
 	i.limits.ResignOften = c.Limits.ResignOften
@@ -116,12 +120,19 @@ func (d Claim) apply(i *Instance) {
 
 // Outranks reports whether this router is MASTER and would yield to an advert from src.
 func (i *Instance) Outranks(src netip.Addr, priority uint8) bool {
-	return i.state == Master && i.prio != PriorityOwner &&
-		(priority > i.prio || priority == i.prio && src.Compare(i.src) > 0)
+	own := i.Advertised()
+	better := priority > own || priority == own && src.Compare(i.src) > 0
+	return i.state == Master && own != PriorityOwner && better
 }
 
 func (d YieldTo) apply(i *Instance) {
 	if !i.Outranks(d.Master, d.Priority) {
+		return
+	}
+	if i.defers() {
+		i.masterPrio, i.facts = d.Priority, Facts{Case: d.Case}
+		i.yieldOnReturn(d.Master)
+		i.backup.evidence = d.Evidence
 		return
 	}
 	if i.cfg.HigherPrioSendAdvert && !d.Waiting {

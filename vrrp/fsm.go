@@ -43,6 +43,10 @@ func (i *Instance) clearTimers() {
 	b.zeroFrom, b.lowerFrom, b.spared = netip.Addr{}, netip.Addr{}, netip.Addr{}
 	b.withdrew.clear()
 	i.active, i.pending.on = masterState{}, false
+	if i.tied {
+		i.tied = false
+		i.encodeAnew()
+	}
 	i.delivery.trialAt, i.delivery.trialOpen = timer{}, false
 }
 
@@ -266,6 +270,12 @@ func (i *Instance) masterReceives(src netip.Addr) {
 	case i.prio == PriorityOwner && i.cfg.OwnerIgnoreAdverts:
 	case i.limits.YieldAfterStall && theirs != PriorityStop && i.Stalled(i.now):
 		i.yieldToSuccessor(src)
+	case i.defers() && theirs > i.Advertised():
+		i.learn(src)
+		i.yieldOnReturn(src)
+	case i.defers() && theirs == i.Advertised():
+		i.breakTie()
+	case i.tied && theirs == i.limits.Isolated: // the other half of breakTie
 	case i.delivery.failure != "" && theirs != PriorityStop && (theirs > i.prio || i.senderAnnouncesNext()):
 		i.yieldUnheard(src, theirs)
 	case theirs == PriorityOwner && i.prio == PriorityOwner:

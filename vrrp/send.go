@@ -132,7 +132,7 @@ func (i *Instance) sendAs(d *dialect) {
 		d.signer = signer
 	}
 	if d.out == nil {
-		d.out = i.encode(d, i.prio)
+		d.out = i.encode(d, i.Advertised())
 	}
 	i.pushOut(d, d.out)
 }

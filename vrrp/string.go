@@ -44,6 +44,7 @@ var reasonNames = []string{
 	ReasonNoLease:        "no-lease",
 	ReasonCutOff:         "cut-off",
 	ReasonServiceStopped: "service-stopped",
+	ReasonIsolated:       "isolated",
 }
 
 // String returns a stable word, the same in logs, API, metrics and golden files.

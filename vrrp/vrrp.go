@@ -100,6 +100,8 @@ const (
 	ReasonCutOff  // the owner gets nothing of what is sent to it, see Take
 	// ReasonServiceStopped is a fault of a router whose host has stopped the service that it stands for.
 	ReasonServiceStopped
+	// ReasonIsolated is that of a MASTER that had reached no other host, see Limits.Isolated.
+	ReasonIsolated
 )
 
 // AuthType is the v2 authentication type octet. AuthNone is the zero value on the wire too.

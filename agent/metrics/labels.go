@@ -10,7 +10,7 @@ import "maps"
 var transitionReasons = map[string][]string{
 	"init": {"shutdown"},
 	"backup": {"startup", "fault-cleared", "higher-priority", "higher-address", "stall", "sync-group", "mute",
-		"order", "no-lease"},
+		"order", "no-lease", "isolated"},
 	"master": {"startup", "owner", "master-down", "priority-zero", "preempt", "order", "cut-off"},
 	"fault": {"interface-down", "no-address", "no-socket", "not-a-peer", "track-failed", "bad-config",
 		"sync-group", "no-priority", "service-stopped"},

@@ -94,8 +94,8 @@ var reasons = map[string]problem.Reason{
 	"no-address": problem.LinkDown, "link.up": problem.LinkUp,
 	"vrrp.lapse": problem.Stalled, "stall": problem.Stalled, "vrrp.mute": problem.SendFailed, "mute": problem.SendFailed,
 	"vrrp.filtered": problem.Firewall, "no-lease": problem.LeaseLost, "host.upgraded": problem.Upgrade,
-	"service-stopped": problem.Stopped,
-	"startup":         problem.Started, "preempt": problem.Priority, "vrrp.priority": problem.Priority,
+	"service-stopped": problem.Stopped, "isolated": problem.Partition,
+	"startup": problem.Started, "preempt": problem.Priority, "vrrp.priority": problem.Priority,
 }
 
 // crashLoop is the number of deaths in a row from which a worker counts as crashing repeatedly.

@@ -16,6 +16,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/stream"
+	"quorate/internal/rules/isolation"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -47,6 +48,7 @@ type Set struct {
 	mu          sync.Mutex
 	macs        map[string][]string
 	sources     map[string][]netip.Addr
+	stances     map[string]map[string]isolation.Stance
 	generations map[string]int64
 	next        map[string]string
 	keeps       map[string][]string // see SetKeeps
@@ -56,11 +58,11 @@ type Set struct {
 func New(self *local.Self, store *localstore.Manager, w *workers.Set, h Hooks) *Set {
 	s := &Set{self: self, store: store, workers: w, hooks: h, macs: map[string][]string{},
 		sources: map[string][]netip.Addr{}, generations: map[string]int64{}, next: map[string]string{},
-		keeps: map[string][]string{}}
+		keeps: map[string][]string{}, stances: map[string]map[string]isolation.Stance{}}
 	saved, _ := self.Gens.Neighbours() // otherwise the members publish them again
 	for _, n := range saved {
 		s.setSources(n.Name, n.Sources)
-		s.keeps[n.Name] = n.Keeps
+		s.macs[n.Name], s.keeps[n.Name], s.stances[n.Name] = n.MACs, n.Keeps, n.Stances
 	}
 	s.streams = stream.New(stream.Config{Self: self.ID().ID, Heard: s.receive, Answer: h.Answer,
 		Logger: self.Log.With("part", "stream"),
@@ -89,6 +91,8 @@ func (s *Set) receive(from cluster.Member, topic string, data []byte) {
 		s.receiveMACs(from, data)
 	case topicSources:
 		s.receiveSources(from, data)
+	case topicStances:
+		s.receiveStances(from, data)
 	case topicRuns:
 		s.receiveGeneration(from, data)
 	case topicAddress:

@@ -10,6 +10,8 @@ import (
 	"quorate/agent/push"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/cluster/stream"
+	"quorate/internal/rules/isolation"
 	"quorate/node"
 )
 
@@ -21,6 +23,8 @@ const (
 	// topicMACs lists the MAC addresses of its VRRP interfaces, by which the others recognise its
 	// announcements even if they have never received one of its adverts.
 	topicMACs = "macs"
+	// topicStances has its isolation.Stance for each instance.
+	topicStances = "stances"
 	// topicRuns is the generation that its vrrp worker runs. Adverts may differ between generations.
 	topicRuns = "runs"
 	// topicAddress is the cluster address that it will use once its host has it. If the old address
@@ -34,15 +38,21 @@ func (s *Set) publishJSON(topic string, v any, what string) {
 	}
 }
 
-// PublishInstances publishes the MAC and advert source addresses of this director.
+// PublishInstances publishes the MAC and advert source addresses of this director, and its stances.
 func (s *Set) PublishInstances(list []node.InstanceStatus) {
 	var macs []string
+	stances := map[string]isolation.Stance{}
 	for _, i := range list {
+		stances[i.Name] = isolation.Stance{Priority: uint8(i.Base), Waits: i.WaitsToPreempt}
 		if i.MAC != "" && !slices.Contains(macs, i.MAC) && len(macs) < push.MaxAddresses {
 			macs = append(macs, i.MAC)
 		}
 	}
 	s.publishJSON(topicMACs, macs, "this director's MAC addresses")
+	if len(cluster.JSON(stances)) > stream.MaxData { // the others then elect by plain priorities
+		stances = nil
+	}
+	s.publishJSON(topicStances, stances, "this director's priorities")
 	own, _ := net.InterfaceAddrs()
 	sources := advertSources(list, own)
 	s.setSources(s.self.Name(), sources)
@@ -97,6 +107,17 @@ func (s *Set) receiveMACs(from cluster.Member, data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.macs[from.Name] = macs
+}
+
+func (s *Set) receiveStances(from cluster.Member, data []byte) {
+	var stances map[string]isolation.Stance
+	if err := json.Unmarshal(data, &stances); err != nil {
+		s.self.Log.Warn("ignoring an invalid list of priorities", "member", from.Name, "error", err)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stances[from.Name] = stances
 }
 
 func (s *Set) receiveSources(from cluster.Member, data []byte) {

@@ -42,7 +42,8 @@ func (s *Set) SyncVRRP() {
 			continue
 		}
 		o := node.Neighbour{Name: m.Name, Host: api.HostOf(m), Sources: s.sources[m.Name],
-			Generation: s.generations[m.Name], Doubtful: alone, MACs: s.macs[m.Name], Keeps: s.keeps[m.Name]}
+			Generation: s.generations[m.Name], Doubtful: alone, MACs: s.macs[m.Name], Keeps: s.keeps[m.Name],
+			Stances: s.stances[m.Name]}
 		at := slices.IndexFunc(n.list, func(o node.Neighbour) bool { return o.Name == m.Name })
 		if at >= 0 && o.Generation == 0 {
 			o.Generation = n.list[at].Generation

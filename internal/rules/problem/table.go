@@ -192,6 +192,7 @@ var table = []Spec{
 		[]Code{"vrrp.deaf", "vrrp.claimed"}},
 	{"vrrp.foreign-owner", Critical, Clients, notifies, "a router outside the cluster owns a VIP", nil},
 	{"vrrp.healing", Warning, Redundancy, notifies, "the cluster has moved a VIP away from an owner that failed clients", nil},
+	{"vrrp.isolated", Remark, NoImpact, 0, "an owner reaches no other host, and advertises a low priority", nil},
 	{"vrrp.looped", Warning, Redundancy, notifies, "a director receives its own frames", nil},
 	{"vrrp.moved", Warning, Redundancy, notifies, "an advert sender's MAC address alternates", nil},
 	{"vrrp.moving", Warning, Clients, notifies, "a VIP is moving", nil},

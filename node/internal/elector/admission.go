@@ -17,7 +17,7 @@ import (
 
 func (e *Elector) setMembers(list []event.Neighbour) {
 	if slices.ContainsFunc(slices.Concat(list, []event.Neighbour(e.peers.Members)),
-		func(m event.Neighbour) bool { return len(m.Keeps) > 0 }) {
+		func(m event.Neighbour) bool { return len(m.Keeps)+len(m.Stances) > 0 }) {
 		defer e.constrainAll()
 	}
 	e.peers.Members = slices.Clone(list)
@@ -82,11 +82,12 @@ func (e *Elector) Alike() bool {
 
 // traffic is what an instance has received.
 type traffic struct {
-	at      time.Duration // the last packet
-	from    netip.Addr
-	refused uint64                       // adverts rejected under this configuration
-	foreign uint64                       // adverts rejected because the sender is not a member
-	missed  map[vrrp.RejectReason]uint64 // see cannotReceive
+	at       time.Duration // the last packet
+	from     netip.Addr
+	isolated bool                         // the packet has the priority of an isolated MASTER
+	refused  uint64                       // adverts rejected under this configuration
+	foreign  uint64                       // adverts rejected because the sender is not a member
+	missed   map[vrrp.RejectReason]uint64 // see cannotReceive
 }
 
 func (e *Elector) received(ev event.Received) {
@@ -130,7 +131,8 @@ func (e *Elector) recipient(key vridKey, p vrrp.Packet) *instance {
 
 func (i *instance) receive(e *Elector, p vrrp.Packet) {
 	awaited, inherited := i.awaitsLease(e), i.start.listening
-	i.rx.at, i.rx.from = e.now, p.Src
+	priority, _ := p.Priority()
+	i.rx.at, i.rx.from, i.rx.isolated = e.now, p.Src, i.truePriority(e, p.Src, priority) != priority
 	if r := e.routers.bySender[sender{i.key(), p.Src}]; r != nil {
 		r.received = e.now
 	}
@@ -161,7 +163,9 @@ func (i *instance) receive(e *Elector, p vrrp.Packet) {
 		}
 	}
 	if i.rx.refused == before.refused && i.rx.foreign == before.foreign {
+		i.metMaster(e)
 		i.hearOwner(e, p)
+		i.updateDue(e)
 	}
 	i.reclaim(e)
 	if before.refused > 0 && i.rx.refused == before.refused {

@@ -118,6 +118,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 		add(i.advertsFail())
 		add(i.segmentSilent(now))
 		add(i.advertsMissing())
+		add(i.reachesNobody(e))
 		add(i.forcedTakeover(e))
 		add(i.unresolvable())
 		add(i.recentSplitBrain(now))

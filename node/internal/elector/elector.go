@@ -46,6 +46,7 @@ type Elector struct {
 	keys           event.AdvertKeys
 	peers          *peers.View
 	masters        masters
+	neighbours     neighbours
 	overrides      overrides
 	leases         leases
 	crashLoop      crashLoop
@@ -124,6 +125,8 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.peerClaims(ev)
 	case event.Sought:
 		e.probeSegment(ev.AskWitnesses)
+	case event.Answered:
+		e.neighbourAnswered(ev)
 	case event.PingReply:
 		e.peers.Ping(e.now, ev)
 		e.applyFindings()
@@ -209,6 +212,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	if e.sync.again {
 		e.beginSync()
 	}
+	e.askNeighbours()
 	e.updateSyncDaemons()
 	e.applyLeases()
 	e.renewLeaseFence()
@@ -258,6 +262,7 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 	consider(e.sync.deadline())
 	consider(e.host.net.Deadline())
 	consider(e.fence.deadline())
+	consider(e.neighbours.monitor.Deadline())
 	for _, c := range e.peers.Contacts() {
 		consider(c.Deadline(), true)
 	}
@@ -471,6 +476,7 @@ func (i *instance) updateDue(e *Elector) {
 		return
 	}
 	due := min(i.host.extraAt, i.peers.Deadline(e.now), i.audit.due, i.host.sweepAt, i.own.boost.deadline())
+	due = min(due, max(i.linkCheckTime(), e.now))
 	if at, ok := i.m.Deadline(); ok {
 		due = min(due, at)
 	}

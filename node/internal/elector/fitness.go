@@ -68,6 +68,7 @@ func (i *instance) mayPreemptSoon() bool {
 type rival struct {
 	src       netip.Addr
 	priority  uint8 // of its last advert
+	isolated  bool  // that advert had a lower one, see truePriority
 	outranked bool  // plain VRRP would preempt it
 	fell      bool  // its priority has fallen since its last answer
 	weakened  bool  // and another advert has come since then
@@ -95,9 +96,10 @@ func (i *instance) hearOwner(e *Elector, p vrrp.Packet) {
 	if i.m.State() != vrrp.Backup || i.m.Master() != p.Src || priority == vrrp.PriorityStop {
 		return
 	}
-	if r.src != p.Src {
+	if priority = i.truePriority(e, p.Src, priority); r.src != p.Src {
 		*r = rival{src: p.Src, priority: priority}
 	}
+	r.isolated = i.rx.isolated
 	r.weakened = r.fell
 	if priority < r.priority && !i.endsBoost(e) {
 		r.fell, r.askAt = true, 0
@@ -114,6 +116,9 @@ func (i *instance) hearOwner(e *Elector, p vrrp.Packet) {
 		e.beginSync()
 	}
 	if !r.outranked && !was.outranked {
+		if r.isolated != was.isolated {
+			i.react(e, nil)
+		}
 		return
 	}
 	own := i.fitness(e)

@@ -35,12 +35,13 @@ type instance struct {
 	faults  []vrrp.FaultCause
 	roles   []string // the "primary" scripts behind the last of faults
 
-	formats admission.Formats
-	rx      traffic
-	peers   *peers.Instance
-	own     ownership
-	known   knownOwner
-	rival   rival
+	formats  admission.Formats
+	rx       traffic
+	peers    *peers.Instance
+	own      ownership
+	known    knownOwner
+	rival    rival
+	isolated isolated
 
 	start startup
 	host  instanceHost
@@ -216,7 +217,7 @@ func (i *instance) evaluate(e *Elector) {
 		i.own.next = d.Override
 		i.step(e, vrrp.SetPriority{Priority: sum.Priority, Detail: sum.Detail})
 	}
-	if i.started && (i.own.unconfirmed != wasUnconfirmed || i.follow.on) {
+	if i.started && (i.own.unconfirmed != wasUnconfirmed || i.follow.on || i.isolated.is) {
 		i.react(e, nil)
 	}
 	if i.started && i.m.State() == vrrp.Init && i.startDelay(e) == 0 { // a reload has removed the delay
@@ -354,7 +355,7 @@ func (i *instance) step(e *Elector, ev vrrp.Event) {
 // stepped follows every step of the protocol machine.
 func (i *instance) stepped(e *Elector) {
 	i.updateDue(e)
-	if src := i.m.OtherMaster(); src.IsValid() {
+	if src := i.m.OtherMaster(); src.IsValid() && !i.rx.isolated { // an isolated master yields by itself
 		i.peers.CheckDelivery(e.now, src)
 		e.applyFindings()
 	}
@@ -376,6 +377,7 @@ func (i *instance) tick(e *Elector, due time.Duration, advertsRead bool) {
 	e.applyFindings()
 	if advertsRead {
 		i.peers.Tick(e.now)
+		i.checkOverdue(e)
 	}
 	i.step(e, vrrp.Tick{})
 }
@@ -392,6 +394,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		}
 		e.leaseFence.stale = e.leaseFence.stale || i.fence.armed
 		i.sentAdvert(e)
+		i.checkRoutinely(e)
 		e.emit(event.SendAdvert{Interface: i.cfg.Interface.V, Packet: a.Packet, MAC: i.advertMAC(a.Packet)})
 		i.suppressForeign(e) // also after priority 0, or a foreign router would take over
 		if a.Packet.Proto == vrrp.ProtocolAH {

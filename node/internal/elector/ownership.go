@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/rules/isolation"
 	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
@@ -71,6 +72,9 @@ func (i *instance) updateSettings(e *Elector) {
 	if was := &i.own.settings; s.Leased && (!was.Leased || was.Name != s.Name) && i.m.State() == vrrp.Master {
 		i.own.lease.grace = e.now + leaseGrace
 	}
+	stances := i.stances(e)
+	s.KnowsAll = len(stances) > 1 && !s.ForeignPeer && len(c.Peers) == 0 && e.otherDaemon.name == ""
+	s.Immediate = isolation.Immediate(stances)
 	i.own.settings = s
 	i.peers.Local = peers.Local{Name: s.Name, Interface: i.cfg.Interface.V, Source: i.source,
 		Interval: i.cfg.AdvertInt.V, Ask: s.AskPeers, VirtualMAC: i.cfg.UseVMAC != nil && i.cfg.UseVMAC.IPVLAN == ""}
@@ -88,12 +92,14 @@ func (i *instance) input(e *Elector) policy.Input {
 		Now:      e.now,
 		Settings: i.own.settings,
 		Router: policy.Router{State: i.m.State(), Priority: i.m.Priority(), HasMaster: i.m.Master().IsValid(),
-			MasterPriority: i.m.MasterPriority(), Replaced: i.isReplaced(),
+			MasterPriority: i.truePriority(e, i.m.Master(), i.m.MasterPriority()),
+			Replaced:       i.isReplaced(), Delays: e.now-i.last.at < i.cfg.PreemptDelay.V,
 			CannotSend: i.m.SendFailure() != "" && !i.m.Undelivered()},
 		Director: policy.Director{CrashLoop: e.crashLoop.on, UnconfirmedSince: e.sync.since,
 			PushStaged: e.generations.Staged != nil},
 		Contest:     i.contest(e),
 		Lease:       i.leaseState(e),
+		Isolation:   i.isolation(e),
 		Tracks:      i.own.tracks,
 		Boost:       i.own.boost.active(),
 		Overrides:   e.overrides.active,
@@ -114,6 +120,10 @@ func (i *instance) isReplaced() bool {
 // constrain hands a decision to the protocol. Its priority is applied by evaluate, which runs whenever
 // an input of the priority changes.
 func (i *instance) constrain(e *Elector, d policy.Decision) {
+	if i.isolated.watched != d.WatchLink {
+		i.isolated.watched = d.WatchLink
+		i.updateDue(e)
+	}
 	if d.Constrain.Directive == nil && d.Constrain.Limits == i.m.Limits() {
 		return
 	}

@@ -61,6 +61,10 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 	if how == "" {
 		return c, false
 	}
+	multicast := ""
+	if i.socket().Group.IsValid() {
+		multicast = ". If the switch does not forward multicast, list the directors in unicast_peer"
+	}
 	return event.Condition{Kind: event.EventVRRPDeaf, Subject: i.cfg.Name, Reported: true,
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
 		Text: fmt.Sprintf("this director receives no adverts from the owner %v. If the owner fails, this "+
@@ -68,7 +72,7 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 			"is alive: %s", i.m.Master(), how),
 		Todo: "run clusterctl doctor --all to check the firewalls. If they allow the adverts, run tcpdump " +
 			"-ni " + shellescape.Quote(i.cfg.Interface.V) + " vrrp, and check the switch for a one-way link or " +
-			"IGMP snooping without a querier"}, true
+			"IGMP snooping without a querier" + multicast}, true
 }
 
 func (e *Elector) sendFailed(ev event.Mute) {

@@ -22,10 +22,25 @@ func (i *instance) suppressResets(e *Elector, a event.SuppressResets) {
 	if !e.sync.enabled || cfg == nil || !cfg.Cluster.Shares() || len(cfg.VirtualServers) == 0 {
 		return
 	}
+	i.emitSuppression(e, a)
+}
+
+func (i *instance) emitSuppression(e *Elector, a event.SuppressResets) {
 	for _, v := range i.vips() {
 		a.VIPs = append(a.VIPs, v.Prefix.Addr())
 	}
 	e.emit(a)
+}
+
+// spareOthersClients follows each advert of an isolated master. When its port opens, a packet from the VIP can draw the
+// clients of the true owner here for a moment. A new master does not suppress resets yet: its clients may be arriving.
+func (i *instance) spareOthersClients(e *Elector) {
+	const margin = 1500 * time.Millisecond
+	settled := i.m.State() == vrrp.Master && e.now-i.m.Since() >= 2*i.cfg.AdvertInt.V
+	if settled && i.m.Advertised() < i.m.Priority() && e.now-i.isolated.suppressed >= routineEvery {
+		i.isolated.suppressed = e.now
+		i.emitSuppression(e, event.SuppressResets{For: i.cfg.AdvertInt.V + margin})
+	}
 }
 
 // expectOldOwner prolongs the suppression after a fast takeover. The old owner may only be cut off, and bring its newest

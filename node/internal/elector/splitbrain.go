@@ -236,7 +236,8 @@ type secondMaster struct {
 // transition is recorded. The survivor may know nothing if this director took over from a silent owner,
 // or is not heard.
 func (i *instance) reportYield(e *Elector, t vrrp.Transition) {
-	unnoticed := i.last.reason == vrrp.ReasonMasterDown.String() || t.Reason == vrrp.ReasonMute
+	unnoticed := i.last.reason == vrrp.ReasonMasterDown.String() || t.Reason == vrrp.ReasonMute ||
+		t.Reason == vrrp.ReasonIsolated
 	// A director that asked for the lease may have followed an advert since. One that resigns sends priority 0.
 	mayFollow := t.Facts.Case == vrrp.CaseWaiting && i.m.Limits().Resign == ""
 	if t.To == vrrp.Backup && (unnoticed || mayFollow) && e.can.Ask {
@@ -287,6 +288,8 @@ func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
 func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 	announcement := ev.What != "ARP reply"
 	switch {
+	case i.m.Advertised() < i.m.Priority(): // it is isolated, and about to yield
+		return false
 	case i.replacedMaster(e).IsValid() || i.second.won > 0 && e.now-i.second.won < i.cfg.AdvertInt.V:
 		return true
 	case len(e.peers.Members) == 0 && i.outrankedBy(e, ev.MAC):

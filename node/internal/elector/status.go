@@ -9,6 +9,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/isolation"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -79,7 +80,8 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		Reason: i.last.reason, Detail: i.last.detail, Cause: i.last.cause, Trigger: i.last.trigger, Preempt: !i.cfg.NoPreempt.V,
 		Best: int(i.best), Lowered: i.lowered, Failing: slices.Clone(i.own.failing), Facts: i.own.facts,
 		Order: i.own.override, Follows: i.follows(), PreemptBelow: i.cfg.PreemptBelow.V,
-		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(), Timing: e.generations.Running.Timing(i.cfg),
+		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(),
+		WaitsToPreempt: isolation.StanceOf(i.cfg).Waits, Timing: e.generations.Running.Timing(i.cfg),
 		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
 		Transitions: slices.Clone(i.moves), SplitBrain: i.splitBrain.finished(e.now),
@@ -188,6 +190,8 @@ type InstanceStatus struct {
 	MasterPriority int `json:"master_priority,omitempty"`
 	// the master is a router named by a "peer" line
 	Peer bool `json:"peer,omitempty"`
+	// WaitsToPreempt says that it has nopreempt, preempt_delay or preempt_below.
+	WaitsToPreempt bool `json:"waits_to_preempt,omitempty"`
 	// Leased says that "takeover quorum" applies.
 	Leased bool `json:"leased,omitempty"`
 	// Timing is how soon this director takes over from a silent host. Older versions report none.

@@ -55,9 +55,12 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	}
 	if t.From == vrrp.Init || t.From == vrrp.Fault {
 		i.listensSince = e.now
+		i.peers.Listen(e.now)
 	}
 	e.sync.again = e.sync.again || t.To == vrrp.Backup &&
-		(t.From == vrrp.Fault || t.Reason == vrrp.ReasonStall)
+		(t.From == vrrp.Fault || t.Reason == vrrp.ReasonStall || t.Reason == vrrp.ReasonIsolated)
+	i.updateIsolation(e, t)
+
 	kind := event.EventKind("vrrp." + strings.ToLower(t.To.String()))
 	if t.Reason == vrrp.ReasonShutdown {
 		kind = event.EventVRRPStop

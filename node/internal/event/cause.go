@@ -122,6 +122,8 @@ func (c *Causes) Trigger() string {
 		return "query from another director"
 	case PingReply, OwnerSilent:
 		return "ping of the owner"
+	case Answered:
+		return "reply from a host on " + ev.Interface
 	case Shutdown:
 		return "stop"
 	}

@@ -116,6 +116,7 @@ func Kinds() []EventKind {
 		"vrrp.higher-priority",
 		"vrrp.init",
 		"vrrp.interval",
+		"vrrp.isolated",
 		"vrrp.lapse",
 		"vrrp.left",
 		"vrrp.looped",

@@ -247,6 +247,8 @@ const (
 	EventVRRPInit EventKind = "vrrp.init"
 	// The owner's advert interval differs from this director's setting.
 	EventVRRPInterval EventKind = "vrrp.interval"
+	// This director is MASTER, but no other host answers it on the instance's interface.
+	EventVRRPIsolated EventKind = "vrrp.isolated"
 	// The owner's vrrp worker stalled, so its adverts were late.
 	EventVRRPLapse EventKind = "vrrp.lapse"
 	// VIPs were left in place because another VRRP daemon on this host owns them.

@@ -44,7 +44,7 @@ type AskOwner struct {
 	From netip.Addr
 }
 
-// Answered is an echo reply from Addr.
+// Answered is an echo reply from Addr. For the Elector, it is the reply to an AskNeighbour.
 type Answered struct {
 	Interface string
 	Addr      netip.Addr

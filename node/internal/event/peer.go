@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/isolation"
 )
 
 // CatchUp reports that this host may lack connections of other directors, after a start or an interruption
@@ -50,6 +51,8 @@ type Neighbour struct {
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Keeps lists the instances that it owns with local changes, which this director must not preempt.
 	Keeps []string `json:"keeps,omitempty"`
+	// Stances has its part in each election, by instance; nil from an older release.
+	Stances map[string]isolation.Stance `json:"stances,omitempty"`
 	// Deprecated: Mortal is always false. A host answers for its VIPs after its daemon has died.
 	Mortal bool `json:"mortal,omitempty"`
 }
@@ -65,6 +68,11 @@ type AskSegment struct {
 	Interface string
 	Addr      netip.Addr
 }
+
+// AskNeighbour sends an ARP request or a neighbour solicitation from one of the host's own addresses. A reply arrives as
+// Answered. So does a request that the driver cannot send, but without Addr. Only an Elector whose Neighbours have
+// Stances asks.
+type AskNeighbour isolation.Ask
 
 // ARPObservation is a host that was seen with a VIP: how long ago it announced the VIP, and how long ago
 // it answered a probe. 0 means never.
@@ -135,13 +143,14 @@ type PeerReply struct {
 // PingReply reports that the ping of a PeerQuery was answered.
 type PingReply struct{ ID uint64 }
 
-func (CatchUp) event()     {}
-func (Caught) event()      {}
-func (AskCaught) action()  {}
-func (Neighbours) event()  {}
-func (Sought) event()      {}
-func (AskSegment) action() {}
-func (Claims) event()      {}
-func (PeerQuery) action()  {}
-func (PeerReply) event()   {}
-func (PingReply) event()   {}
+func (CatchUp) event()       {}
+func (Caught) event()        {}
+func (AskCaught) action()    {}
+func (Neighbours) event()    {}
+func (Sought) event()        {}
+func (AskSegment) action()   {}
+func (AskNeighbour) action() {}
+func (Claims) event()        {}
+func (PeerQuery) action()    {}
+func (PeerReply) event()     {}
+func (PingReply) event()     {}

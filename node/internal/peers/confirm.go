@@ -34,6 +34,9 @@ func (c *confirmation) evidence() string {
 
 // Deadline returns when Tick has a query to send.
 func (p *Instance) Deadline(now time.Duration) time.Duration {
+	if at := p.searchTime(); at != never {
+		return max(at, now)
+	}
 	w, ok := p.router.Wait()
 	at := max(w.At, p.master.asked+w.Every)
 	if p.master.asked == 0 { // the timer was extended without a query
@@ -48,6 +51,10 @@ func (p *Instance) Deadline(now time.Duration) time.Duration {
 // Tick sends a ConfirmMaster query if one is due. The caller has read all waiting adverts.
 func (p *Instance) Tick(now time.Duration) {
 	if p.Deadline(now) > now {
+		return
+	}
+	if p.searchTime() != never {
+		p.findMaster(now)
 		return
 	}
 	w, _ := p.router.Wait()
@@ -71,6 +78,9 @@ func (p *Instance) Expire(now, at time.Duration) {
 // ConfirmSuccessor checks a member's word that src has become master, if no advert of src has arrived. That
 // word alone extends no timer, and the check of the previous master continues.
 func (p *Instance) ConfirmSuccessor(now time.Duration, src netip.Addr) {
+	if !src.IsValid() {
+		return
+	}
 	name := p.view.Members.Name(src)
 	heard := slices.ContainsFunc(p.senders[:], func(s sender) bool { return s.addr == src && p.recent(now, s) })
 	asking := p.open[ConfirmSuccessor] != 0 && now-p.successor.asked < p.Interval/2
@@ -150,7 +160,7 @@ func (p *Instance) acceptMasterReply(now time.Duration, c *confirmation) {
 // filtered, this is how backups learn of the successor, and how several successors learn of each other.
 func (p *Instance) Announce(now time.Duration) {
 	if p.Ask && len(p.view.Members) > 0 {
-		p.ask(now, AnnounceMaster, event.PeerQuery{Owner: p.Source, Priority: p.router.Priority()})
+		p.ask(now, AnnounceMaster, event.PeerQuery{Owner: p.Source, Priority: p.router.Advertised()})
 	}
 }
 

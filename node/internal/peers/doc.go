@@ -5,6 +5,7 @@
 //
 //   - query.go lists the kinds of queries.
 //   - confirm.go asks whether a master is alive although its adverts do not arrive.
+//   - search.go asks who is master, if no advert has arrived since a start or a fault.
 //   - delivery.go asks whether this director's adverts arrive.
 //   - reach.go asks whether a master that sends adverts can be reached.
 //

@@ -37,6 +37,8 @@ const (
 	ReportYield
 	// AskFitness asks a master that this director would preempt whether it is fitter.
 	AskFitness
+	// FindMaster asks all members who is master, for a backup that has heard none.
+	FindMaster
 	numKinds
 )
 
@@ -103,6 +105,8 @@ func (v *View) Reply(now time.Duration, r event.PeerReply) {
 		}
 	case ConfirmSuccessor:
 		p.confirmReply(now, &p.successor, r)
+	case FindMaster:
+		p.ConfirmSuccessor(now, r.Owner)
 	case AnnounceMaster:
 		if r.Priority > 0 && !r.Owns {
 			p.Verify(now, r.Owner, r.Priority)

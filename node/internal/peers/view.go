@@ -68,6 +68,8 @@ func (v *View) Ready() []Found {
 type Router interface {
 	State() vrrp.State
 	Priority() uint8
+	Advertised() uint8
+	Master() netip.Addr
 	Outranks(src netip.Addr, priority uint8) bool
 	MasterDownInterval() time.Duration
 	Wait() (vrrp.Wait, bool)
@@ -98,6 +100,7 @@ type Instance struct {
 	successor confirmation     // see ConfirmSuccessor
 	better    confirmation     // see VerifyMaster
 	worse     worseMaster
+	search    search
 }
 
 // Add returns the view of a new instance.
@@ -162,7 +165,7 @@ func (p *Instance) Answer(now time.Duration, q event.PeerQuery, r *event.PeerRep
 			r.Owns, r.Age, r.Priority, r.Owner = true, now-p.sent, p.router.Priority(), netip.Addr{}
 			return
 		case q.Priority > 0:
-			r.Owner, r.Priority = p.Source, p.router.Priority()
+			r.Owner, r.Priority = p.Source, p.router.Advertised()
 			return
 		case confirms:
 			r.Owner = p.Source

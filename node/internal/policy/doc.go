@@ -1,8 +1,8 @@
 // Package policy decides who holds a VIP, wherever that is more than plain VRRP.
 //
 // [Decide] is a pure function. It answers four questions for one instance: may this director hold the
-// VIP, may it preempt, at which priority, and when does its master-down timer end. policy.go and
-// deaf.go have the rules, and TestPrecedence shows which rule wins where two meet.
+// VIP, may it preempt, at which priority, and when does its master-down timer end. policy.go,
+// deaf.go and isolated.go have the rules, and TestPrecedence shows which rule wins where two meet.
 //
 // With three or more directors, a master whose adverts are lost yields even if it cannot reach the new
 // master at all: it yields on the new master's next gratuitous ARP.

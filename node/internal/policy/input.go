@@ -11,13 +11,14 @@ import (
 
 // Input is everything that the policy may depend on.
 type Input struct {
-	Now      time.Duration
-	Settings Settings
-	Router   Router
-	Director Director
-	Contest  Contest
-	Lease    Lease
-	Tracks   []vrrp.Tracked
+	Now       time.Duration
+	Settings  Settings
+	Router    Router
+	Director  Director
+	Contest   Contest
+	Lease     Lease
+	Isolation Isolation
+	Tracks    []vrrp.Tracked
 	// Keepalived says why a keepalived on this host keeps the instance from becoming MASTER, or is empty.
 	Keepalived string
 	// GroupTracks are the Tracks of its whole sync group. They matter only with an override.
@@ -51,6 +52,9 @@ type Settings struct {
 	// for missed adverts.
 	ForeignPeer bool
 	KeptBy      string // a member that owns the instance and runs local changes
+	// KnowsAll says that there are other directors, that each has said how it elects, and that there is no other router.
+	KnowsAll  bool
+	Immediate bool // see isolation.Immediate
 }
 
 // Router is the state of the election.
@@ -60,6 +64,7 @@ type Router struct {
 	HasMaster      bool
 	MasterPriority uint8
 	CannotSend     bool // its adverts do not leave this host
+	Delays         bool // preempt_delay has not passed since it became BACKUP
 	Replaced       bool // it has stepped down from MASTER to BACKUP, and has received no advert since
 }
 
@@ -106,6 +111,7 @@ type Decision struct {
 	Override   *event.VIPOrder // the one that applies, or nil
 	CheckFails bool            // on this instance or in its sync group, see vrrp.Tracked.CheckFails
 
+	WatchLink   bool // Isolation.Is would count, so the interface is to be watched
 	PingMaster  bool // peers.MasterSilent would count, so the master is to be pinged
 	CheckMaster bool // peers.MasterUnreachable would count, so its reachability is to be checked
 	// Force asks the caller to add an override that replaces the master. That override needs the highest

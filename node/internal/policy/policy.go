@@ -42,6 +42,7 @@ func Decide(in *Input) Decision {
 	limits.ResignOften = in.Unconfirmed != "" // once another host is promoted, writes to this one are lost
 	// With automatic fast takeover a successor is likely after a stall, and it has the newer connections.
 	limits.YieldAfterStall = in.Settings.Auto && in.Settings.DeadInterval > 0
+	limits.Isolated, d.WatchLink = in.isolatedPriority(), in.yieldsOnReturn()
 
 	base := in.Settings.Priority
 	if d.Override != nil && !drained {
@@ -100,6 +101,8 @@ func (in *Input) noPreempt() string {
 	switch answer := fitness.Judge(&in.Contest.Own, in.Contest.owner()); {
 	case in.Director.CrashLoop: // it would lose the VIP again at the next crash
 		return "this director's vrrp worker crashed repeatedly"
+	case in.Isolation.Owner: // its adverts arrive, so plain VRRP would leave it alone
+		return "the owner has lowered its priority only because it reaches no other host"
 	case in.Contest.protectsOwner(answer):
 		return "this director " + answer.String()
 	case in.Settings.KeptBy != "": // clients would lose the effect of those changes
@@ -278,7 +281,8 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 // preempts reports whether this director would replace a master of that priority if its adverts arrived.
 // Evidence that such a master is alive is no reason to wait: its checks may be failing.
 func (in *Input) preempts(master uint8) bool {
-	return master > 0 && master < min(in.Router.Priority, in.Settings.PreemptBelow) && in.noPreempt() == ""
+	outranks := master > 0 && master < min(in.Router.Priority, in.Settings.PreemptBelow)
+	return outranks && !in.Router.Delays && in.noPreempt() == ""
 }
 
 // boost returns the priority for an automatic fast takeover, or 0 for the instance's own. The silent

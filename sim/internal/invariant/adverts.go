@@ -39,7 +39,9 @@ func (j *Checker) Advert(h *Host, iface string, p vrrp.Packet, unblocked bool) {
 	}
 	if wrong != "" {
 		j.violate(validAdverts, "%s sends an advert %s", h.Name(), wrong)
+		return
 	}
+	j.sampleElection(h, iface, p)
 }
 
 // isIPv6 reports whether an instance uses IPv6, whose VRIDs are separate from those of IPv4.

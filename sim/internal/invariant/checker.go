@@ -23,8 +23,8 @@ type Checker struct {
 	routes routeState
 	conns  connState
 
-	violations [spared + 1]int // by the number of the invariant
-	apart      int             // times that two hosts held a VIP without hearing each other
+	violations [returned + 1]int // by the number of the invariant
+	apart      int               // times that two hosts held a VIP without hearing each other
 }
 
 // New returns a checker for a world's hosts.
@@ -33,7 +33,7 @@ func New(world World, hosts []*Host) *Checker {
 		conns: connState{byKey: map[[2]netip.AddrPort]*conn{}, coverage: map[string]int{}}}
 }
 
-// The safety invariants, S1 to S11.
+// The safety invariants, S1 to S12.
 const (
 	exclusive = iota + 1
 	leased
@@ -46,6 +46,7 @@ const (
 	sticky
 	needed
 	spared
+	returned
 )
 
 func (j *Checker) violate(invariant int, format string, args ...any) {

@@ -94,6 +94,7 @@ func (j *Checker) Transition(h *Host, en node.Entry) {
 	if !h.Running() || en.From == "" {
 		return
 	}
+	j.checkReturn(h, en)
 	t := h.order.of(en.Instance)
 	var wrong string
 	switch {

@@ -92,9 +92,10 @@ type Host struct {
 	Daemon
 	Director, Server bool
 
-	order    *order    // of the current or last process
-	services *Services // nil without a checker worker
-	routed   routedHost
+	order     *order    // of the current or last process
+	services  *Services // nil without a checker worker
+	routed    routedHost
+	elections map[string]*election // by instance
 
 	leaselessUntil time.Duration // see afterOutage
 	outageStore    Store         // the run of the store that found leases unavailable, while they are

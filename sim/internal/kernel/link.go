@@ -46,6 +46,8 @@ type NIC struct {
 	listening bool          // VRRP sockets are open
 	sockets   []node.Socket // if empty, every advert is accepted
 	neigh     map[netip.Addr]*neighbour
+	solicited netip.Addr // see Solicit
+	answered  func()
 	unblock   sched.Alarm // ends the block by spanning tree
 }
 

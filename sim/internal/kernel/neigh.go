@@ -189,6 +189,10 @@ func (k *Kernel) inputARP(n *NIC, a wire.ARP) {
 	if a.SenderIP == a.TargetIP {
 		k.inputAnnouncement(a.SenderIP)
 	}
+	if answered := n.answered; mine && a.SenderIP == n.solicited && answered != nil {
+		n.answered = nil
+		answered()
+	}
 	if !mine { // the daemon's packet socket filters out replies to the host's own requests
 		k.user.Claimed(n, a.SenderIP, a.SenderMAC, what)
 	}

@@ -94,6 +94,8 @@ func (w *worker) Act(a node.Action) {
 	case node.WantLeases:
 		w.peers.want = a.Want
 		w.peers.requestLeases()
+	case node.AskNeighbour:
+		w.askNeighbour(a)
 	case node.AskSegment:
 		w.sendFrame(w.install.Seek, a.Interface, a.Addr)
 	default:

@@ -1,0 +1,38 @@
+package isolation
+
+import "quorate/config"
+
+// The priorities that an isolated MASTER advertises. They decide between directors that return together.
+const (
+	// Weakened is for a director whose failed checks would cost it the VIP. Backups preempt it.
+	Weakened uint8 = 1
+	// Newcomer is for a director that has taken over while it was isolated.
+	Newcomer uint8 = 2
+	// Incumbent is for a director that had the VIP before. It has the clients' connections.
+	Incumbent uint8 = 3
+)
+
+// Stance is what a director's configuration says about one election.
+type Stance struct {
+	Priority uint8 `json:"priority"`
+	// Waits says that it has nopreempt, preempt_delay or preempt_below.
+	Waits bool `json:"waits,omitempty"`
+}
+
+// StanceOf returns this director's stance.
+func StanceOf(c *config.Instance) Stance {
+	return Stance{uint8(c.Priority.V), c.NoPreempt.V || c.PreemptDelay.V > 0 || c.PreemptBelow.V != 0}
+}
+
+// Immediate reports whether the best of some directors always preempts the others without delay. It would take the VIP
+// back right after yielding it, so a low priority would only add two transitions.
+func Immediate(all []Stance) bool {
+	var taken [256]bool
+	for _, s := range all {
+		if s.Waits || taken[s.Priority] {
+			return false
+		}
+		taken[s.Priority] = true
+	}
+	return true
+}

@@ -1,0 +1,124 @@
+package netnstests
+
+import (
+	"net"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	noPreempt = " nopreempt\n"
+	// returnWatch covers the lag of multicast, a master-down interval and the second announcement.
+	returnWatch = 6 * time.Second
+	// isolatedAfter is how long a blocked director needs to take over, or to notice that it is cut off.
+	isolatedAfter = 6 * time.Second
+)
+
+// block makes a director's switch port drop all frames. The link keeps its carrier, as under spanning tree.
+func (s *waitingSite) block(directors ...string) {
+	var matches []string
+	for _, d := range directors {
+		matches = append(matches, "iifname "+d, "oifname "+d)
+	}
+	s.drops(matches...)
+}
+
+// keeps opens a blocked port, and checks that the owner and its connections stay. The clients use them meanwhile.
+func (s *waitingSite) keeps(owner, returning string, conns []net.Conn, open func()) {
+	s.Helper()
+	open()
+	for end := time.Now().Add(returnWatch); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		for _, a := range waitingVIPs {
+			if !s.hasVIP(owner, a) {
+				s.Fatalf("%s has lost %v", owner, a)
+			}
+		}
+		s.survive(returning+"'s return", conns, owner)
+	}
+	s.leaves(returning)
+	s.wait(localPort, owner)
+}
+
+// A director that no host could reach leaves the VIPs to the one that has served.
+func TestReturningDirector(t *testing.T) {
+	t.Parallel()
+	// d1 has the higher priority, and boots while its port is blocked.
+	boots := func(t *testing.T, instance string) (*waitingSite, []net.Conn) {
+		s := queuedWaitingSite(t, waitingConf{instance: instance}, onRaft)
+		s.begin()
+		s.powerOff("d1")
+		s.arrives("d2")
+		conns := s.wait(localPort, "d2")
+		s.block("d1")
+		s.boot("d1")
+		s.startDaemon("d1")
+		s.arrives("d1")
+		s.comesToPrint(5*time.Second, "d1", "status", "no host answers d1 on eth0")
+		time.Sleep(2 * time.Second)
+		return s, conns
+	}
+	t.Run("boot", func(t *testing.T) {
+		s, conns := boots(t, noPreempt)
+		s.keeps("d2", "d1", conns, func() { s.drops() })
+		s.comesToPrint(15*time.Second, "d1", "status", "HEALTHY")
+	})
+	t.Run("late-multicast", func(t *testing.T) {
+		s, conns := boots(t, noPreempt)
+		time.Sleep(5 * time.Second) // garp_master_delay
+		s.keeps("d2", "d1", conns, func() { s.drops("meta l4proto 112") })
+		s.keeps("d2", "d1", conns, func() { s.drops() })
+	})
+	t.Run("cut-off-owner", func(t *testing.T) {
+		s := queuedWaitingSite(t, waitingConf{instance: " preempt_delay 12\n"}, onRaft)
+		s.begin()
+		s.block("d1")
+		s.arrives("d2")
+		conns := s.wait(localPort, "d2")
+		time.Sleep(isolatedAfter - 3*time.Second)
+		s.keeps("d2", "d1", conns, func() { s.drops() })
+		s.arrives("d1") // the ordinary rules apply again
+	})
+	t.Run("switch-reboots", func(t *testing.T) {
+		s := queuedWaitingSite(t, waitingConf{instance: noPreempt}, onRaft)
+		s.begin()
+		s.stopDaemon("d1")
+		s.arrives("d2")
+		s.startDaemon("d1")
+		conns := s.wait(localPort, "d2")
+		s.comesToPrint(15*time.Second, "d2", "status", "HEALTHY")
+		s.block("d1", "d2")
+		s.arrives("d1")
+		time.Sleep(isolatedAfter)
+		s.keeps("d2", "d1", conns, func() { s.drops() })
+	})
+}
+
+// A director that starts or leaves FAULT behind a switch without multicast asks the members for the owner.
+func TestNoSecondOwnerWithoutMulticast(t *testing.T) {
+	s := queuedWaitingSite(t, waitingConf{instance: noPreempt}, onRaft)
+	s.begin()
+	s.stopDaemon("d1")
+	s.arrives("d2")
+	conns := s.wait(localPort, "d2")
+	s.drops("meta l4proto 112")
+	staysBackup := func(after string) {
+		for end := time.Now().Add(returnWatch); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			if s.hasVIP("d1", waitingVIPs[0]) || s.hasVIP("d1", waitingVIPs[1]) {
+				t.Fatalf("d1 has become a second owner after %s", after)
+			}
+		}
+		s.survive(after, conns, "d2")
+	}
+	s.startDaemon("d1")
+	staysBackup("its start")
+	s.check(s.lab.Host("d1").Link(false))
+	time.Sleep(time.Second)
+	s.check(s.lab.Host("d1").Link(true))
+	staysBackup("a fault")
+	for _, command := range []string{"status", "doctor"} {
+		if out := s.tryCtl("d1", command).out; !strings.Contains(out, "unicast_peer") {
+			t.Errorf("%s does not mention unicast_peer:\n%s", command, out)
+		}
+	}
+}

@@ -1,0 +1,264 @@
+package elector
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/internal/rules/isolation"
+	"quorate/node/internal/event"
+	"quorate/node/internal/policy"
+	"quorate/vrrp"
+)
+
+// routineEvery spaces an owner's checks that it still reaches a host. They go with its adverts, which saves a wake-up,
+// and take turns among the interfaces.
+const routineEvery = 900 * time.Millisecond
+
+// neighbours is the director's part of package isolation.
+type neighbours struct {
+	monitor   isolation.Monitor
+	routineAt time.Duration // not before
+	turn      int
+	changed   bool // the instances have to look at the monitor
+}
+
+// isolated is an instance's part.
+type isolated struct {
+	watched    bool // see policy.Decision.WatchLink
+	is         bool // see policy.Isolation
+	incumbent  bool
+	since      time.Duration
+	met        time.Duration // when it last learned of another MASTER
+	suppressed time.Duration // see spareOthersClients
+	checked    time.Duration // when it last asked because of overdue adverts
+}
+
+// stances returns the stances of all directors, or nil if one is unknown.
+func (i *instance) stances(e *Elector) []isolation.Stance {
+	all := []isolation.Stance{isolation.StanceOf(i.cfg)}
+	for _, m := range e.peers.Members {
+		s, runs := m.Stances[i.cfg.Name]
+		if m.Stances == nil { // an older release would preempt an owner that is only deaf
+			return nil
+		} else if runs {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// isolation returns the policy's input.
+func (i *instance) isolation(e *Elector) policy.Isolation {
+	in := policy.Isolation{Is: i.isolated.is, Owner: i.rival.isolated && !i.rival.outranked}
+	if !in.Is {
+		return in
+	}
+	for _, m := range i.movesWith() {
+		lost := int(m.best) - int(m.m.Priority())
+		outranks := func(n event.Neighbour) bool { return int(n.Stances[m.cfg.Name].Priority) > m.cfg.Priority.V-lost }
+		in.Incumbent = in.Incumbent || m.isolated.incumbent
+		in.Weakened = in.Weakened || lost > 0 && slices.ContainsFunc(e.peers.Members, outranks)
+	}
+	return in
+}
+
+// truePriority returns the configured priority of a member whose advert says that it is isolated. Any other priority
+// is returned as it is, and so is one that weights can explain: that owner may be failing.
+func (i *instance) truePriority(e *Elector, src netip.Addr, advertised uint8) uint8 {
+	if advertised != isolation.Newcomer && advertised != isolation.Incumbent {
+		return advertised
+	}
+	name := e.peers.Members.Name(src)
+	at := slices.IndexFunc(e.peers.Members, func(n event.Neighbour) bool { return n.Name == name })
+	if at < 0 {
+		return advertised
+	}
+	configured := e.peers.Members[at].Stances[i.cfg.Name].Priority
+	lowest := int(configured)
+	for _, t := range i.own.tracks {
+		if lowest -= max(t.Weight, -t.Weight); t.Weight != 0 && t.Config().Kind == vrrp.TrackFile {
+			return advertised
+		}
+	}
+	if lowest <= int(isolation.Incumbent) {
+		return advertised
+	}
+	return configured
+}
+
+// watchesLink reports whether the instance needs to know if its interface reaches other hosts.
+func (i *instance) watchesLink() bool {
+	return i.isolated.watched && (i.m.State() == vrrp.Master || i.m.State() == vrrp.Backup)
+}
+
+// checkLink asks for hosts on the interfaces of the instance and its sync group.
+func (i *instance) checkLink(e *Elector) {
+	for _, m := range i.movesWith() {
+		l := e.links[m.cfg.Interface.V]
+		var directors []netip.Addr
+		for _, n := range e.peers.Members {
+			addrs := append([]netip.Addr{n.Host}, n.Sources...)
+			if at := slices.IndexFunc(addrs, l.onLink); at >= 0 {
+				directors = append(directors, addrs[at])
+			}
+		}
+		e.neighbours.monitor.Check(e.now, l.Name, directors)
+	}
+}
+
+// linkCheckTime returns when a backup asks for hosts: once, after one and a half missed adverts. It then knows which
+// priority its first advert must have.
+func (i *instance) linkCheckTime() time.Duration {
+	heard := max(i.isolated.met, i.last.at)
+	if !i.isolated.watched || i.m.State() != vrrp.Backup || i.isolated.checked > heard {
+		return never
+	}
+	return heard + i.m.MasterInterval()*3/2
+}
+
+func (i *instance) checkOverdue(e *Elector) {
+	if i.linkCheckTime() <= e.now {
+		i.isolated.checked = e.now
+		i.checkLink(e)
+	}
+}
+
+// checkRoutinely follows each advert of this director.
+func (i *instance) checkRoutinely(e *Elector) {
+	n := &e.neighbours
+	if !i.isolated.watched {
+		return
+	}
+	state, _ := n.monitor.State(i.cfg.Interface.V)
+	n.changed = n.changed || state == isolation.Silent
+	if state == isolation.Returning && i.isolated.is { // adverts may not pass yet, or never
+		i.peers.Announce(e.now)
+	}
+	if i.spareOthersClients(e); e.now < n.routineAt {
+		return
+	}
+	n.routineAt = e.now + routineEvery
+	if owners := e.watchingOwners(); len(owners) > 0 {
+		n.turn++
+		owners[n.turn%len(owners)].checkLink(e)
+	}
+}
+
+// watchingOwners returns one MASTER for each interface that is watched.
+func (e *Elector) watchingOwners() (list []*instance) {
+	for _, i := range e.instances {
+		beside := func(o *instance) bool { return o.cfg.Interface.V == i.cfg.Interface.V }
+		if i.isolated.watched && i.m.State() == vrrp.Master && !slices.ContainsFunc(list, beside) {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+func (e *Elector) neighbourAnswered(ev event.Answered) {
+	n := &e.neighbours
+	was, _ := n.monitor.State(ev.Interface)
+	n.monitor.Answered(e.now, ev.Interface, ev.Addr)
+	n.changed = n.changed || was != isolation.Doubted
+	for _, i := range e.instances {
+		switch {
+		case i.m.State() != vrrp.Master || i.cfg.Interface.V != ev.Interface:
+		case !i.isolated.is:
+			i.isolated.incumbent = true
+		case was == isolation.Silent: // another owner answers an advert at once
+			i.step(e, vrrp.Reassert{})
+		}
+	}
+}
+
+// updateIsolation follows each transition.
+func (i *instance) updateIsolation(e *Elector, t vrrp.Transition) {
+	if state, _ := e.neighbours.monitor.State(i.cfg.Interface.V); t.To == vrrp.Master && state == isolation.Connected {
+		i.isolated.incumbent = true
+	}
+	if t.Reason == vrrp.ReasonIsolated {
+		i.metMaster(e)
+	}
+	e.neighbours.changed = e.neighbours.changed || i.isolated.is
+}
+
+// metMaster records that another router is MASTER.
+func (i *instance) metMaster(e *Elector) {
+	i.isolated.met = e.now
+	if i.m.State() != vrrp.Master {
+		i.isolated.incumbent = false
+		e.neighbours.changed = e.neighbours.changed || i.isolated.is
+	}
+	e.neighbours.monitor.Heard(e.now, i.cfg.Interface.V)
+}
+
+// askNeighbours runs at the end of each step.
+func (e *Elector) askNeighbours() {
+	n := &e.neighbours
+	if at, wanted := n.monitor.Deadline(); wanted && at <= e.now {
+		n.monitor.Keep(func(name string) bool {
+			return slices.ContainsFunc(e.instances,
+				func(i *instance) bool { return i.watchesLink() && i.cfg.Interface.V == name })
+		})
+		if a, due := n.monitor.Next(e.now); due {
+			e.emit(event.AskNeighbour(a))
+		}
+		if n.monitor.Missed() { // the interfaces may share a port
+			for _, i := range e.watchingOwners() {
+				i.checkLink(e)
+			}
+		}
+		n.changed = true
+	}
+	if !n.changed {
+		return
+	}
+	n.changed = false
+	var changed []*instance
+	for _, i := range e.instances {
+		if is := i.isIsolated(e); is != i.isolated.is {
+			changed = append(changed, i)
+		}
+	}
+	for _, i := range changed { // only now, so that the members of a sync group agree
+		i.isolated.is, i.isolated.since = !i.isolated.is, e.now
+	}
+	for _, i := range changed {
+		i.react(e, nil)
+		i.spareOthersClients(e)
+	}
+}
+
+// isIsolated implements policy.Isolation.Is. In a sync group it must hold for all members, because one working
+// interface is enough to prevent a second owner.
+func (i *instance) isIsolated(e *Elector) bool {
+	return !slices.ContainsFunc(i.movesWith(), func(m *instance) bool {
+		state, since := e.neighbours.monitor.State(m.cfg.Interface.V)
+		switch {
+		case !m.watchesLink() || state == isolation.Connected || state == isolation.Doubted:
+			return true
+		case m.m.State() == vrrp.Backup:
+			return m.isolated.met >= since
+		}
+		// An owner keeps its priority until its backups have missed enough adverts to take over.
+		adverts := time.Duration(cmp.Or(m.cfg.DownTimerAdverts.V, 3))
+		replaced := m.peers.LastSent()-since >= (adverts-1)*m.cfg.AdvertInt.V-vrrp.CrossingTime
+		return !m.isolated.is && (state != isolation.Silent || !replaced)
+	})
+}
+
+// reachesNobody is the remark that explains the low priority in the adverts.
+func (i *instance) reachesNobody(e *Elector) (c event.Condition, is bool) {
+	state, _ := e.neighbours.monitor.State(i.cfg.Interface.V)
+	if i.m.State() != vrrp.Master || i.m.Advertised() == i.m.Priority() || state != isolation.Silent {
+		return c, false
+	}
+	return event.Condition{Kind: event.EventVRRPIsolated, Subject: i.cfg.Name, Remark: true,
+		SinceAt: i.isolated.since,
+		Text: fmt.Sprintf("no host answers this director on %s. It holds the VIPs, but advertises priority %d, so that "+
+			"another owner keeps them when the network returns", i.cfg.Interface.V, i.m.Advertised()),
+		Todo: "if other hosts on that network are up, check the switch port's VLAN and spanning tree state"}, true
+}

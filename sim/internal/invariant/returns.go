@@ -1,0 +1,137 @@
+package invariant
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/config"
+	"quorate/node"
+	"quorate/sim/wire"
+	"quorate/vrrp"
+)
+
+// S12: a member that may not preempt takes no VIP from a serving member when it returns from isolation, boots or leaves
+// FAULT. The facts about the network are sampled with each advert.
+
+const (
+	// evidentAfter is how long a state of the network must have lasted until a director has to know of it.
+	evidentAfter = 6 * time.Second
+	// slowLine is the delay from which answers may come too late.
+	slowLine = 50 * time.Millisecond
+)
+
+// streak is a period in which something was true at each advert.
+type streak struct{ from, to time.Duration }
+
+func (s *streak) sample(now, interval time.Duration, holds bool) {
+	switch {
+	case !holds:
+	case s.to > 0 && now-s.to <= interval*5/4:
+		s.to = now
+	default:
+		*s = streak{now, now}
+	}
+}
+
+// lasted reports whether the streak was long, and had not ended more than some time ago.
+func (s streak) lasted(now, ago time.Duration) bool {
+	return s.to-s.from >= evidentAfter && now-s.to <= ago
+}
+
+// election is what a director's adverts for one instance have met.
+type election struct {
+	alone, serving streak
+	confirmable    map[*Host]*streak // by the other director
+}
+
+// returning returns an instance to which S12 applies, or nil.
+func (h *Host) returning(is func(*config.Instance) bool) *config.Instance {
+	c := h.Config()
+	if c == nil || !h.Active() || h.Store() == nil || len(c.Cluster.Peers) > 0 {
+		return nil
+	}
+	at := slices.IndexFunc(c.Instances, is)
+	if at < 0 {
+		return nil
+	}
+	in := c.Instances[at]
+	cooperates := c.Cluster.Asks(in.Name) && !c.Cluster.Leases(in.Name) && len(c.SyncGroups) == 0
+	if !cooperates || in.Priority.V == vrrp.PriorityOwner || in.AdvertInt.V > time.Second {
+		return nil
+	}
+	return in
+}
+
+func passes(a, b *Host, segment int, c wire.Class) bool {
+	open := a.Reaches(b.View, segment, c) && b.Reaches(a.View, segment, c)
+	return open && a.On() && b.On() && !lossy(a, b, segment, c)
+}
+
+func (j *Checker) sampleElection(h *Host, iface string, p vrrp.Packet) {
+	in := h.returning(func(i *config.Instance) bool {
+		return i.Interface.V == iface && i.VRID.V == int(p.Payload[1]) && i.Family.V == 6 == p.Src.Is6()
+	})
+	if in == nil || p.Payload[2] == vrrp.PriorityStop {
+		return
+	}
+	if h.elections == nil {
+		h.elections = map[string]*election{}
+	}
+	if h.elections[in.Name] == nil {
+		h.elections[in.Name] = &election{confirmable: map[*Host]*streak{}}
+	}
+	e, now := h.elections[in.Name], j.world.Now()
+	segment, _ := h.SegmentOf(iface)
+	fast := j.world.MaxDelay() < slowLine && p.Payload[2] > 1 // priority 1 wants to leave
+	alone, serving := true, false
+	for _, o := range j.hosts {
+		if o == h || segment >= o.Segments() {
+			continue
+		}
+		alone = alone && !h.Reaches(o.View, segment, wire.ClassARP) && !h.Reaches(o.View, segment, wire.ClassVRRP)
+		known := h.Neighbour(segment, o.OwnAddrs(segment)[0].Addr()).Valid
+		serving = serving || !o.Director && known && passes(h, o, segment, wire.ClassARP)
+		if o.Director && e.confirmable[o] == nil {
+			e.confirmable[o] = &streak{}
+		}
+		if o.Director {
+			open := !h.DropsInput() && !o.DropsInput() && passes(h, o, 0, wire.ClassRaft)
+			e.confirmable[o].sample(now, in.AdvertInt.V,
+				fast && open && passes(h, o, segment, wire.ClassARP|wire.ClassICMP))
+		}
+	}
+	e.alone.sample(now, in.AdvertInt.V, alone)
+	e.serving.sample(now, in.AdvertInt.V, serving && fast)
+}
+
+// checkReturn follows each transition.
+func (j *Checker) checkReturn(h *Host, en node.Entry) {
+	named := func(i *config.Instance) bool { return i.Name == en.Instance }
+	own, now := h.returning(named), j.world.Now()
+	if own == nil {
+		return
+	}
+	outranked := en.Reason == vrrp.ReasonHigherPriority.String() || en.Reason == vrrp.ReasonHigherAddress.String()
+	fromNobody := en.Reason == vrrp.ReasonMasterDown.String() && !en.Facts.Peer.IsValid()
+	for _, o := range j.hosts {
+		other, theirs, ours := o.returning(named), o.elections[en.Instance], h.elections[en.Instance]
+		if o == h || other == nil || theirs == nil || o.Generation() != h.Generation() {
+			continue
+		}
+		recently := 2 * own.AdvertInt.V
+		served := ours != nil && ours.serving.lasted(now, recently)
+		if outranked && served && other.NoPreempt.V && o.sendsFrom(en.Facts.Peer) {
+			if theirs.alone.lasted(now, evidentAfter) && ours.serving.from <= theirs.alone.to-evidentAfter {
+				j.violate(returned, "%s has taken %s from %s after it had reached no host", o.Name(), own.Name, h.Name())
+			}
+		}
+		confirmed := theirs.confirmable[h] != nil && theirs.confirmable[h].lasted(now, own.AdvertInt.V)
+		if fromNobody && confirmed && own.NoPreempt.V && o.IsMaster(own.Interface.V, uint8(own.VRID.V), own.Family.V == 6) {
+			j.violate(returned, "%s has become a second owner of %s, although %s confirms the first", h.Name(),
+				own.Name, o.Name())
+		}
+	}
+}
+
+func (h *Host) sendsFrom(a netip.Addr) bool { return a.IsValid() && h.Local(a) }

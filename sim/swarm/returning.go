@@ -1,0 +1,134 @@
+package swarm
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"quorate/sim/wire"
+)
+
+// returns writes a scenario in which directors come back from blocked ports, and none of them may preempt at once.
+type returns struct {
+	*generator
+	// preempts says that the best director takes the VIP back after preempt_delay.
+	preempts bool
+}
+
+// returning generates a scenario for S12. Where the outcome is certain, it also checks the owner and the client.
+func returning(seed uint64) string {
+	g := returns{generator: &generator{writer: writer{dice: wire.NewStream(seed, "returning/scenario")}}}
+	g.nodes = []string{"d1", "d2", "d3"}[:2+g.below(2)]
+	fmt.Fprintf(&g.b, "# Random scenario (seed %d). Checks that a director that returns does no harm.\n", seed)
+	g.say("world nodes=(%s) client=c1 seed=%d%s", strings.Join(g.nodes, ","), seed, []string{"", " shuffle"}[g.below(2)])
+	const ranked = "@d1 priority 150\n    @d2 priority 100\n    @d3 priority 50\n    "
+	kind := g.below(6)
+	g.preempts = kind == 0
+	election := []string{ranked + "preempt_delay 20", "priority 100", ranked + "nopreempt"}[min(kind, 2)]
+	g.say("push\nvrrp_script service {\n    script \"/bin/true\"\n}\n"+
+		"vrrp_instance VI_1 {\n    interface eth0\n    version 3\n    advert_int %s\n    virtual_router_id 51\n    %s\n%s"+
+		"    virtual_ipaddress {\n        10.0.0.100\n    }\n    track_script {\n        service\n    }\n}",
+		[]string{"0.5", "1", "1"}[g.below(3)], election, []string{"", "    lower_prio_no_advert true\n"}[g.below(4)/3])
+	g.run(6 * time.Second)
+	g.say("load c1 10.0.0.100 every=100ms")
+	g.run(8 * time.Second)
+	kinds := []func(){g.bootBlocked, g.plugBlocked, g.cutOff, g.cutOff, g.switchReboots, g.withoutMulticast, g.deafOwner,
+		g.brieflyCutOff, g.lossyReturn}
+	for range 1 + g.below(4) {
+		kinds[g.below(len(kinds))]()
+		g.say("recover")
+		g.run(g.between(30*time.Second, 32*time.Second))
+	}
+	g.say("check")
+	return g.b.String()
+}
+
+func (g returns) between(least, most time.Duration) time.Duration {
+	return least + time.Duration(g.below(int((most-least)/time.Millisecond)))*time.Millisecond
+}
+
+func (g returns) some() string { return g.nodes[g.below(len(g.nodes))] }
+
+// opens runs until a blocked port opens, and on. Multicast may take longer than the rest, in either direction.
+func (g returns) opens(node string, in time.Duration) {
+	g.run(in - 100*time.Millisecond)
+	if lag := []string{"", "", "%[1]s>* *>%[1]s", "*>%s", "%s>*"}[g.below(5)]; lag != "" {
+		g.say("cut "+lag+" proto=vrrp", node)
+	}
+	g.say("mark")
+	g.run(4 * time.Second)
+	g.say("expect client=c1 outage<=1.1s")
+	g.say("expect event=vrrp.master count=0")
+	g.say("heal")
+	g.run(5 * time.Second)
+	g.say("expect event=vrrp.master count=0")
+	g.say("expect client=c1 outage<=100ms")
+	g.say("expect owners=1")
+	g.say("expect event=vrrp.backup node=%s reason=higher-priority count=0", node)
+}
+
+func (g returns) behindSTP(down, up string) {
+	node, block := g.some(), g.between(12*time.Second, 30*time.Second)
+	g.say(down, node)
+	g.run(g.between(5*time.Second, 10*time.Second))
+	g.say("stp %v", block)
+	g.say(up, node)
+	g.opens(node, block)
+	g.say("stp 0s")
+}
+
+func (g returns) bootBlocked() { g.behindSTP("crash %s", "start %s") }
+
+func (g returns) plugBlocked() { g.behindSTP("nic %s down", "nic %s up") }
+
+func (g returns) cutOff() {
+	node, block := g.some(), g.between(8*time.Second, 30*time.Second)
+	g.say("port-pause %s %v", node, block)
+	g.opens(node, block)
+}
+
+// brieflyCutOff ends around the takeover, where either director may keep the VIP.
+func (g returns) brieflyCutOff() {
+	g.say("port-pause %s %v", g.some(), g.between(time.Second, 8*time.Second))
+	g.run(15 * time.Second)
+	g.say("expect owners=1")
+}
+
+func (g returns) lossyReturn() {
+	g.say("loss *>* 1/%d", 3+g.below(8))
+	g.say("port-pause %s %v", g.some(), g.between(8*time.Second, 15*time.Second))
+	g.run(25 * time.Second)
+}
+
+// switchReboots blocks all ports, and opens them within a moment.
+func (g returns) switchReboots() {
+	block := g.between(10*time.Second, 20*time.Second)
+	for _, node := range g.nodes {
+		g.say("port-pause %s %v", node, block+g.between(0, 300*time.Millisecond))
+	}
+	g.run(block + 3*time.Second)
+	g.say("expect owners=1")
+}
+
+// withoutMulticast has a director boot or leave FAULT while the switch drops all adverts.
+func (g returns) withoutMulticast() {
+	node := g.some()
+	steps := [][2]string{{"crash %s", "start %s"}, {"stop %s", "start %s"},
+		{"script %s service exit=1", "script %s service exit=0"}}[g.below(3)]
+	g.say(steps[0], node)
+	g.run(g.between(6*time.Second, 8*time.Second))
+	g.say("cut *>* proto=vrrp")
+	g.run(8 * time.Second)
+	g.say(steps[1], node)
+	g.run(10 * time.Second)
+	if !g.preempts {
+		g.say("expect event=vrrp.master count=0")
+	}
+}
+
+// deafOwner is a wrong verdict of isolation: the adverts arrive, so no backup may react to their low priority.
+func (g returns) deafOwner() {
+	g.say("cut *>@10.0.0.100 proto=arp")
+	g.run(g.between(5*time.Second, 40*time.Second))
+	g.say("expect event=vrrp.master count=0")
+}

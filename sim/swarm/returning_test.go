@@ -1,0 +1,21 @@
+package swarm
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+)
+
+func TestRandomReturns(t *testing.T) {
+	yielded := 0
+	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 40)); seed++ {
+		printed, err := attempt(returning(seed), nil)
+		if err != nil {
+			t.Fatalf("seed %d: %v\n\n%s\n--- it prints\n%s", seed, err, returning(seed), printed)
+		}
+		yielded += strings.Count(printed, "reason=isolated")
+	}
+	if yielded == 0 {
+		t.Error("no isolated director has yielded")
+	}
+}
