@@ -18,8 +18,8 @@ import (
 // Half the time some directors stay broken after the faults, for ever: the others must do without
 // them. The text is an ordinary scenario: what a search finds can be kept as a file.
 //
-// Some seeds go to the generators of leases, of the ownership rules, of stalls, of links, of healing and of
-// waiting clients instead.
+// Some seeds go to the generators of leases, of the ownership rules, of stalls, of links, of healing, of
+// waiting clients and of blocked ports instead.
 func Random(seed uint64) string {
 	if wire.NewStream(seed, "stalls").Below(16) == 5 {
 		return stalls(seed)
@@ -32,6 +32,9 @@ func Random(seed uint64) string {
 	}
 	if wire.NewStream(seed, "waiting").Below(32) == 5 {
 		return waiting(seed)
+	}
+	if wire.NewStream(seed, "blocked").Below(32) == 9 {
+		return blockedPorts(seed)
 	}
 	if wire.NewStream(seed, "ownership").Below(8) == 0 {
 		return Ownership(seed)

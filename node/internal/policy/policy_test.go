@@ -118,6 +118,10 @@ var (
 	healing   = event.VIPOrder{Node: "d1", Instance: "A", Priority: 151, Replaces: "d2"}
 )
 
+func isolated(in *Input)  { in.Isolation.Is, in.Settings.KnowsAll = true, true }
+func incumbent(in *Input) { in.Isolation.Incumbent = true }
+func immediate(in *Input) { in.Settings.Immediate = true }
+
 func hostFault(in *Input)  { in.Contest.Own.Host = someName }
 func cannotSend(in *Input) { in.Router.CannotSend = true }
 func replaced(in *Input)   { in.Router.Replaced = true }
@@ -320,6 +324,20 @@ func TestPrecedence(t *testing.T) {
 		// 10. A stall.
 		{"a master continues after a stall", []fact{master, stalled, explicitFast}, ""},
 		{"with automatic fast takeover it yields", []fact{master, stalled}, "yield after stall"},
+
+		// 11. A master that reaches no host.
+		{"it lowers its priority", []fact{master, isolated}, "advertise 2"},
+		{"less so if it has served", []fact{master, isolated, incumbent}, "advertise 3"},
+		{"a failed check over that", []fact{master, isolated, incumbent, func(in *Input) { in.Isolation.Weakened = true }},
+			"advertise 1"},
+		{"not if it would preempt at once", []fact{master, isolated, immediate}, ""},
+		{"connection sync delays that", []fact{master, isolated, immediate,
+			func(in *Input) { in.Contest.Own.Sync = fitness.Confirmed }}, "advertise 2"},
+		{"not with plain VRRP", []fact{master, isolated, plainVRRP}, ""},
+		{"not as the address owner", []fact{master, isolated, addressOwner}, "priority 255"},
+		{"not beside an older release", []fact{master, isolated, func(in *Input) { in.Settings.KnowsAll = false }}, ""},
+		{"its backup does not preempt", []fact{func(in *Input) { in.Isolation.Owner = true }},
+			"no preempt: the owner has lowered its priority only because it reaches no other host"},
 	} {
 		in := Input{Now: now,
 			Settings: Settings{Name: "A", Priority: 100, Members: 2, AskPeers: true,
@@ -349,6 +367,7 @@ func describe(d Decision, stalled bool) string {
 	say(l.NoPreempt != "", "no preempt: %s", l.NoPreempt)
 	say(l.Resign != "", "resign: %s", l.Resign)
 	say(l.YieldAfterStall && stalled, "yield after stall")
+	say(l.Isolated != 0, "advertise %d", l.Isolated)
 	say(d.Priority.Priority != 100, "priority %d", d.Priority.Priority)
 	say(d.Force, "force at %d", d.Outbid)
 	switch x := d.Constrain.Directive.(type) {

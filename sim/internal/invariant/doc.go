@@ -11,6 +11,7 @@
 //	S9           one server each      conns.go
 //	S10          automatic failover   sim/healer.go
 //	S11          released clients     sim/waiter.go
+//	S12          returning members    returns.go
 //
 // The checks cannot change the world. They see it through [kernel.View] and the interfaces in view.go,
 // and their only outputs are journal entries and timers. Ownership is taken from the kernels, never
@@ -52,6 +53,8 @@
 //   - S10: No automatic failover takes a VIP from an owner that has served every TCP client for 12 s.
 //   - S11: release_clients ends no connection of a working owner that the releasing director can reach by ARP.
 //     A running director closes its connections only after another one has had the VIP.
+//   - S12: A member with nopreempt takes no VIP from one that serves, after it has reached no host for 6 s. Nor
+//     does it become a second owner after a start or a fault, if it can ask and ping the first.
 //   - L1: Each VIP configured on a reachable director has exactly one owner, and the clients' ARP and ND
 //     entries point to that owner. No director holds a VIP that is not in its configuration. If a majority
 //     of the members can reach each other, they have a leader, have applied the same log and run the active

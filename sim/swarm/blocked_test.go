@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-func TestRandomReturns(t *testing.T) {
+func TestRandomBlockedPorts(t *testing.T) {
 	yielded := 0
 	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 40)); seed++ {
-		printed, err := attempt(returning(seed), nil)
+		printed, err := attempt(blockedPorts(seed), nil)
 		if err != nil {
-			t.Fatalf("seed %d: %v\n\n%s\n--- it prints\n%s", seed, err, returning(seed), printed)
+			t.Fatalf("seed %d: %v\n\n%s\n--- it prints\n%s", seed, err, blockedPorts(seed), printed)
 		}
 		yielded += strings.Count(printed, "reason=isolated")
 	}

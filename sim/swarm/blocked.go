@@ -8,16 +8,16 @@ import (
 	"quorate/sim/wire"
 )
 
-// returns writes a scenario in which directors come back from blocked ports, and none of them may preempt at once.
-type returns struct {
+// blocked writes a scenario in which directors come back from blocked ports, and none of them may preempt at once.
+type blocked struct {
 	*generator
 	// preempts says that the best director takes the VIP back after preempt_delay.
 	preempts bool
 }
 
-// returning generates a scenario for S12. Where the outcome is certain, it also checks the owner and the client.
-func returning(seed uint64) string {
-	g := returns{generator: &generator{writer: writer{dice: wire.NewStream(seed, "returning/scenario")}}}
+// blockedPorts generates a scenario for S12. Where the outcome is certain, it also checks the owner and the client.
+func blockedPorts(seed uint64) string {
+	g := blocked{generator: &generator{writer: writer{dice: wire.NewStream(seed, "returning/scenario")}}}
 	g.nodes = []string{"d1", "d2", "d3"}[:2+g.below(2)]
 	fmt.Fprintf(&g.b, "# Random scenario (seed %d). Checks that a director that returns does no harm.\n", seed)
 	g.say("world nodes=(%s) client=c1 seed=%d%s", strings.Join(g.nodes, ","), seed, []string{"", " shuffle"}[g.below(2)])
@@ -43,14 +43,14 @@ func returning(seed uint64) string {
 	return g.b.String()
 }
 
-func (g returns) between(least, most time.Duration) time.Duration {
+func (g blocked) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(g.below(int((most-least)/time.Millisecond)))*time.Millisecond
 }
 
-func (g returns) some() string { return g.nodes[g.below(len(g.nodes))] }
+func (g blocked) some() string { return g.nodes[g.below(len(g.nodes))] }
 
 // opens runs until a blocked port opens, and on. Multicast may take longer than the rest, in either direction.
-func (g returns) opens(node string, in time.Duration) {
+func (g blocked) opens(node string, in time.Duration) {
 	g.run(in - 100*time.Millisecond)
 	if lag := []string{"", "", "%[1]s>* *>%[1]s", "*>%s", "%s>*"}[g.below(5)]; lag != "" {
 		g.say("cut "+lag+" proto=vrrp", node)
@@ -67,7 +67,7 @@ func (g returns) opens(node string, in time.Duration) {
 	g.say("expect event=vrrp.backup node=%s reason=higher-priority count=0", node)
 }
 
-func (g returns) behindSTP(down, up string) {
+func (g blocked) behindSTP(down, up string) {
 	node, block := g.some(), g.between(12*time.Second, 30*time.Second)
 	g.say(down, node)
 	g.run(g.between(5*time.Second, 10*time.Second))
@@ -77,31 +77,31 @@ func (g returns) behindSTP(down, up string) {
 	g.say("stp 0s")
 }
 
-func (g returns) bootBlocked() { g.behindSTP("crash %s", "start %s") }
+func (g blocked) bootBlocked() { g.behindSTP("crash %s", "start %s") }
 
-func (g returns) plugBlocked() { g.behindSTP("nic %s down", "nic %s up") }
+func (g blocked) plugBlocked() { g.behindSTP("nic %s down", "nic %s up") }
 
-func (g returns) cutOff() {
+func (g blocked) cutOff() {
 	node, block := g.some(), g.between(8*time.Second, 30*time.Second)
 	g.say("port-pause %s %v", node, block)
 	g.opens(node, block)
 }
 
 // brieflyCutOff ends around the takeover, where either director may keep the VIP.
-func (g returns) brieflyCutOff() {
+func (g blocked) brieflyCutOff() {
 	g.say("port-pause %s %v", g.some(), g.between(time.Second, 8*time.Second))
 	g.run(15 * time.Second)
 	g.say("expect owners=1")
 }
 
-func (g returns) lossyReturn() {
+func (g blocked) lossyReturn() {
 	g.say("loss *>* 1/%d", 3+g.below(8))
 	g.say("port-pause %s %v", g.some(), g.between(8*time.Second, 15*time.Second))
 	g.run(25 * time.Second)
 }
 
 // switchReboots blocks all ports, and opens them within a moment.
-func (g returns) switchReboots() {
+func (g blocked) switchReboots() {
 	block := g.between(10*time.Second, 20*time.Second)
 	for _, node := range g.nodes {
 		g.say("port-pause %s %v", node, block+g.between(0, 300*time.Millisecond))
@@ -111,7 +111,7 @@ func (g returns) switchReboots() {
 }
 
 // withoutMulticast has a director boot or leave FAULT while the switch drops all adverts.
-func (g returns) withoutMulticast() {
+func (g blocked) withoutMulticast() {
 	node := g.some()
 	steps := [][2]string{{"crash %s", "start %s"}, {"stop %s", "start %s"},
 		{"script %s service exit=1", "script %s service exit=0"}}[g.below(3)]
@@ -127,7 +127,7 @@ func (g returns) withoutMulticast() {
 }
 
 // deafOwner is a wrong verdict of isolation: the adverts arrive, so no backup may react to their low priority.
-func (g returns) deafOwner() {
+func (g blocked) deafOwner() {
 	g.say("cut *>@10.0.0.100 proto=arp")
 	g.run(g.between(5*time.Second, 40*time.Second))
 	g.say("expect event=vrrp.master count=0")
