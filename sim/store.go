@@ -23,6 +23,7 @@ import (
 
 // storeMember is a director's part of the replicated store.
 type storeMember struct {
+	keepsKey bool // it renews the lease of a put
 	*store.Member
 	d        *daemon
 	led      uint64 // the last term in which it was leader

@@ -101,6 +101,7 @@ func (w *World) keepByLease(m *storeMember, op cluster.Op, ttl time.Duration, do
 		c.ID, op.Lease = id, id
 		m.txn(cluster.Txn{Then: []cluster.Op{op}}, func(_ cluster.TxnResult, err error) {
 			if done(err); err == nil {
+				m.keepsKey = true
 				w.check.WatchLease(m.d.view, c)
 				w.after(ttl/keepAliveTimes, func() { w.keepAlive(m, c) })
 			}

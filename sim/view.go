@@ -96,7 +96,7 @@ func (v storeView) Keys() invariant.Keys   { return v.m.keys() }
 func (v storeView) Status() cluster.Status { return v.m.Replica.Status() }
 func (v storeView) Applied() uint64        { return v.m.Replica.Applied() }
 func (v storeView) Paused() bool           { return v.m.Paused() }
-func (v storeView) HoldsLeases() bool      { return v.m.leases != nil }
+func (v storeView) HoldsLeases() bool      { return v.m.leases != nil || v.m.keepsKey }
 
 func (v storeView) Term() uint64 {
 	term, _ := v.m.Replica.Leads()
