@@ -30,6 +30,7 @@ type isolated struct {
 	watched    bool // see policy.Decision.WatchLink
 	is         bool // see policy.Isolation
 	incumbent  bool
+	settled    bool // it has served, or heard another MASTER, since its start or fault
 	since      time.Duration
 	met        time.Duration // when it last learned of another MASTER
 	suppressed time.Duration // see spareOthersClients
@@ -65,6 +66,12 @@ func (i *instance) isolation(e *Elector) policy.Isolation {
 	return in
 }
 
+// notifiesBackup reports whether a program of the user's learns that the instance steps down.
+func (i *instance) notifiesBackup() bool {
+	inGroup := i.group != nil && cmp.Or(i.group.cfg.NotifyBackup, i.group.cfg.Notify) != nil
+	return inGroup || hasFifo(i.global) || cmp.Or(i.cfg.NotifyBackup, i.cfg.Notify) != nil
+}
+
 // truePriority returns the configured priority of a member whose advert says that it is isolated. Any other priority
 // is returned as it is, and so is one that weights can explain: that owner may be failing.
 func (i *instance) truePriority(e *Elector, src netip.Addr, advertised uint8) uint8 {
@@ -89,9 +96,14 @@ func (i *instance) truePriority(e *Elector, src netip.Addr, advertised uint8) ui
 	return configured
 }
 
-// watchesLink reports whether the instance needs to know if its interface reaches other hosts.
+// watchesLink reports whether the instance needs to know if its interface reaches other hosts. With notify scripts, that is
+// so only after a start or a fault: a cut must not run a script on a director where keepalived would run none.
 func (i *instance) watchesLink() bool {
-	return i.isolated.watched && (i.m.State() == vrrp.Master || i.m.State() == vrrp.Backup)
+	if elects := i.m.State() == vrrp.Master || i.m.State() == vrrp.Backup; !i.isolated.watched || !elects {
+		return false
+	}
+	scripted := func(m *instance) bool { return m.isolated.settled && m.notifiesBackup() }
+	return !slices.ContainsFunc(i.movesWith(), scripted)
 }
 
 // checkLink asks for hosts on the interfaces of the instance and its sync group.
@@ -113,7 +125,7 @@ func (i *instance) checkLink(e *Elector) {
 // priority its first advert must have.
 func (i *instance) linkCheckTime() time.Duration {
 	heard := max(i.isolated.met, i.last.at)
-	if !i.isolated.watched || i.m.State() != vrrp.Backup || i.isolated.checked > heard {
+	if i.m.State() != vrrp.Backup || i.isolated.checked > heard || !i.watchesLink() {
 		return never
 	}
 	return heard + i.m.MasterInterval()*3/2
@@ -129,7 +141,7 @@ func (i *instance) checkOverdue(e *Elector) {
 // checkRoutinely follows each advert of this director.
 func (i *instance) checkRoutinely(e *Elector) {
 	n := &e.neighbours
-	if !i.isolated.watched {
+	if !i.watchesLink() {
 		return
 	}
 	state, _ := n.monitor.State(i.cfg.Interface.V)
@@ -151,7 +163,7 @@ func (i *instance) checkRoutinely(e *Elector) {
 func (e *Elector) watchingOwners() (list []*instance) {
 	for _, i := range e.instances {
 		beside := func(o *instance) bool { return o.cfg.Interface.V == i.cfg.Interface.V }
-		if i.isolated.watched && i.m.State() == vrrp.Master && !slices.ContainsFunc(list, beside) {
+		if i.m.State() == vrrp.Master && i.watchesLink() && !slices.ContainsFunc(list, beside) {
 			list = append(list, i)
 		}
 	}
@@ -167,7 +179,7 @@ func (e *Elector) neighbourAnswered(ev event.Answered) {
 		switch {
 		case i.m.State() != vrrp.Master || i.cfg.Interface.V != ev.Interface:
 		case !i.isolated.is:
-			i.isolated.incumbent = true
+			i.isolated.incumbent, i.isolated.settled = true, true
 		case was == isolation.Silent: // another owner answers an advert at once
 			i.step(e, vrrp.Reassert{})
 		}
@@ -176,8 +188,12 @@ func (e *Elector) neighbourAnswered(ev event.Answered) {
 
 // updateIsolation follows each transition.
 func (i *instance) updateIsolation(e *Elector, t vrrp.Transition) {
-	if state, _ := e.neighbours.monitor.State(i.cfg.Interface.V); t.To == vrrp.Master && state == isolation.Connected {
-		i.isolated.incumbent = true
+	state, _ := e.neighbours.monitor.State(i.cfg.Interface.V)
+	if t.From == vrrp.Init || t.From == vrrp.Fault {
+		i.isolated.settled = false
+	}
+	if t.To == vrrp.Master && state == isolation.Connected {
+		i.isolated.incumbent, i.isolated.settled = true, true
 	}
 	if t.Reason == vrrp.ReasonIsolated {
 		i.metMaster(e)
@@ -189,7 +205,7 @@ func (i *instance) updateIsolation(e *Elector, t vrrp.Transition) {
 func (i *instance) metMaster(e *Elector) {
 	i.isolated.met = e.now
 	if i.m.State() != vrrp.Master {
-		i.isolated.incumbent = false
+		i.isolated.incumbent, i.isolated.settled = false, i.m.State() == vrrp.Backup
 		e.neighbours.changed = e.neighbours.changed || i.isolated.is
 	}
 	e.neighbours.monitor.Heard(e.now, i.cfg.Interface.V)
