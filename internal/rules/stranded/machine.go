@@ -30,6 +30,7 @@ type Machine struct {
 	published []byte // the last notice
 	own       own
 	copies    []*listCopy
+	heardAt   map[string]time.Duration // by member
 	seeking   bool
 	release   release
 }
@@ -43,6 +44,7 @@ type vip struct {
 	mac       MAC
 	lost      []Conn // it has closed them for a successor, and the VIP has returned
 	unreached bool   // see entry.Unreached
+	review    review
 	tenure
 	rivalry
 }
@@ -64,7 +66,7 @@ func (v *vip) role() role {
 }
 
 // New returns a Machine. life must differ from that of every other one, also of earlier ones.
-func New(life uint64) *Machine { return &Machine{life: life} }
+func New(life uint64) *Machine { return &Machine{life: life, heardAt: map[string]time.Duration{}} }
 
 // Step takes one input. now never decreases.
 func (m *Machine) Step(now time.Duration, ev Event) {
@@ -110,6 +112,7 @@ func (m *Machine) advance() {
 	m.judgeRivals()
 	m.adoptOrphans()
 	m.yield()
+	m.followTenures()
 	m.advanceRelease()
 	m.startScans()
 	if isBeat || m.changed {
@@ -126,7 +129,8 @@ func (m *Machine) Ready() []Action {
 
 // Deadline returns when to call Step(now, Tick{}) next.
 func (m *Machine) Deadline() (time.Duration, bool) {
-	return min(m.beatAt, m.release.deadline(), m.nextSeek()), len(m.vips) > 0 && !m.stopped
+	next := min(m.beatAt, m.release.deadline(), m.nextSeek(), m.nextReview())
+	return next, len(m.vips) > 0 && !m.stopped
 }
 
 func (m *Machine) emit(a Action) { m.out = append(m.out, a) }
@@ -174,6 +178,7 @@ func (m *Machine) hear(ev Heard) {
 	switch {
 	case len(m.vips) == 0:
 	case ev.Topic == topicNotice:
+		m.noteHeard(ev.Member)
 		m.hearNotice(ev)
 	case ev.Topic == topicFor(topicWant, m.life):
 		if asker, pages, valid := decodeWant(ev.Data); valid {

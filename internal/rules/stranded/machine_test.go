@@ -43,6 +43,7 @@ type director struct {
 	scans    int
 	closed   bool
 	packets  int
+	prompts  int
 	forced   []Conn
 	reports  []Report
 }
@@ -58,10 +59,13 @@ type bench struct {
 	// open are the clients' connections. With muted, the directors' kernels send no resets.
 	open  map[Conn]bool
 	muted bool
+	paths map[Conn]*path
+	// challenges counts the challenge ACKs of each second, if the clients' kernel limits them.
+	challenges map[time.Duration]int
 }
 
 func newBench(t *testing.T, seed uint64, site Site) *bench {
-	b := &bench{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), open: map[Conn]bool{},
+	b := &bench{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), open: map[Conn]bool{}, paths: map[Conn]*path{},
 		d1: &director{Machine: New(1), name: "d1"}, d2: &director{Machine: New(2), name: "d2"}}
 	b.step(b.d1, Configure{site})
 	b.step(b.d2, Configure{site})
@@ -124,29 +128,14 @@ func (b *bench) act(d *director, a Action) {
 		b.post(d, Sought{VIPs: a.VIPs})
 	case Tickle:
 		d.packets += len(a.Narrow) + len(a.Broad)*(1+BroadACKs)
-		b.post(d, b.tickle(d, slices.Concat(a.Narrow, a.Broad)))
+		b.post(d, b.tickle(d, a))
 	case Reset:
-		for _, answer := range a.Answers {
-			d.forced = append(d.forced, answer.Conn)
-			delete(b.open, answer.Conn)
-		}
+		b.reset(d, a)
 	case Close:
 		d.closed, d.sockets = true, nil
 	case Report:
 		d.reports = append(d.reports, a)
 	}
-}
-
-func (b *bench) tickle(d *director, conns []Conn) (answers Answers) {
-	for _, c := range conns {
-		if b.passes() && !d.unrouted {
-			answers = append(answers, Answer{Conn: c, Ends: !b.open[c]})
-			if !b.muted && !slices.Contains(d.sockets, c) {
-				delete(b.open, c)
-			}
-		}
-	}
-	return answers
 }
 
 func (b *bench) run(d time.Duration) {

@@ -1,12 +1,13 @@
 package stranded
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 )
 
 const (
-	// At most burst packets are sent every burstEvery, which also spreads the clients' reconnections.
+	// At most burst tickles are sent every burstEvery, which also spreads the clients' reconnections.
 	burst, burstEvery = 250, 10 * time.Millisecond
 	// retryPause is longer than the 500 ms in which Linux answers only one invalid segment of a connection.
 	retryPause, longestPause = 600 * time.Millisecond, 4800 * time.Millisecond
@@ -17,6 +18,9 @@ const (
 	promptSilent = 3
 	// A client is also given up after maxAnswers, because no reset seems to reach it.
 	maxAnswers = 12
+	// Before Linux 6.0, a host sends about 1,000 challenge ACKs a second. So the silence of a connection does not
+	// count for throttledFor after another one from the same address has first answered.
+	throttledFor = 1500 * time.Millisecond
 	// maxTracked limits the memory for the lists of all directors together.
 	maxTracked = 2 * MaxConns
 )
@@ -29,27 +33,48 @@ func pauseAfter(silent uint8) time.Duration {
 	return min(retryPause<<(silent-2), longestPause)
 }
 
-// client is a connection that is being released. Its states are:
-//
-//	new        it has had no tickle
-//	tickled    silent is not 0
-//	answered   the kernel should have reset it, which one more tickle confirms
-//	done       tally is nil
+// stage is how far the release of a client has come. A reset by this host's kernel can end the connection at any
+// stage, but only the client's own reset or SYN confirms that.
+type stage uint8
+
+const (
+	blind     stage = iota // the client has not answered
+	answered               // a scan has yet to show whether this host has the connection
+	unserved               // this host lacks it, so a reset precedes each tickle
+	contested              // this host has a connection with the same ports, see contest
+)
+
+// client is a connection that is being released.
 type client struct {
 	Conn
-	tally   *tally
+	tally   *tally // nil once the release has ended
+	contest *contest
 	due     time.Duration
-	expects uint32 // see Answer
-	silent  uint8  // tickles since the last answer
+	last    Numbers // of the last answer
+	stage   stage
+	silent  uint8 // tickles since the last answer
 	answers uint8
 	broad   bool // a narrow tickle has had no answer
+}
+
+func (c *client) probe() Probe {
+	if c.stage == blind {
+		return Probe{Conn: c.Conn, Ack: BlindAck}
+	}
+	return Probe{Conn: c.Conn, Exact: true, Seq: c.last.Expects - 1, Ack: c.last.Seq, Contested: c.stage == contested}
+}
+
+// sentReset reports whether a reset is the client's answer to a probe. A masquerading router answers the segments that
+// it does not translate with resets of its own. Those have another number, or have passed fewer hops.
+func (c *client) sentReset(n Numbers) bool {
+	return n.Seq == c.probe().Ack && (c.stage == blind || n.TTL == c.last.TTL)
 }
 
 // tally is the result for an instance so far.
 type tally struct {
 	Report
 	open int
-	late bool // its clients were reported as unanswered, so it has a report only if some are released
+	late bool // its clients were reported as unconfirmed, so it has a report only if some are released
 }
 
 // turn is a client's place in a queue. It is void once the client has another due time.
@@ -58,19 +83,22 @@ type turn struct {
 	at time.Duration
 }
 
+// The queues of a release. Each is sorted, and the first tickle of one client precedes the retries of all others.
+const (
+	newQueue     = iota
+	checkedQueue // a scan has just decided their stage
+	pausedQueue  // the first of those for clients with a pause, by their number of silent tickles
+)
+
 // release is the state of all clients that are being released.
 type release struct {
-	clients map[Conn]*client // also those that are done, because a page may arrive again
-	// queues[0] has the new clients, and the others those with a pause, by their number of silent tickles. So each
-	// queue is sorted, and the first tickle of one client precedes the retries of all others.
-	queues  [maxSilent + 2][]turn
-	tallies []*tally
-	burstAt time.Duration
-	endedAt time.Duration // of the last tally
-
-	// Clients that have answered twice were not reset. They wait for a scan that shows whether this host has them.
-	unreset, checking []*client
-	checkedBy         [sources]int // the scans for checking
+	clients  map[Conn]*client // also those that are done, because a page may arrive again
+	queues   [pausedQueue + maxSilent + 1][]turn
+	progress map[netip.Addr]time.Duration // when a connection from a client's address last left the stage blind
+	tallies  []*tally
+	burstAt  time.Duration
+	endedAt  time.Duration // of the last tally
+	check    check
 }
 
 func (r *release) tallyOf(instance string, late bool) *tally {
@@ -83,7 +111,7 @@ func (r *release) tallyOf(instance string, late bool) *tally {
 	return r.tallies[len(r.tallies)-1]
 }
 
-// postpone counts a client as unanswered, so that the report need not wait for its retries.
+// postpone counts a client as unconfirmed, so that the report need not wait for its retries.
 func (r *release) postpone(c *client) {
 	late := r.tallyOf(c.tally.Instance, true)
 	c.tally.Unanswered++
@@ -102,28 +130,45 @@ func (c *client) gone() {
 	c.end()
 }
 
+func (r *release) enqueue(queue int, due time.Duration, c *client) {
+	c.due, r.queues[queue] = due, append(r.queues[queue], turn{c, due})
+}
+
 func (r *release) wait(now time.Duration, c *client) {
-	c.due = now + pauseAfter(c.silent)
-	r.queues[c.silent+1] = append(r.queues[c.silent+1], turn{c, c.due})
+	r.enqueue(pausedQueue+int(c.silent), now+pauseAfter(c.silent), c)
 }
 
 func (r *release) hear(now time.Duration, answers Answers) {
 	for _, a := range answers {
 		switch c := r.clients[a.Conn]; {
 		case c == nil || c.tally == nil:
-		case a.Ends:
+		case a.Kind == Ended, a.Kind == Refuses && c.sentReset(a.Numbers):
 			c.gone()
-		case c.silent > 0:
-			c.silent, c.answers, c.expects = 0, c.answers+1, a.Expects
-			if r.wait(now, c); c.answers > 1 {
-				r.unreset = append(r.unreset, c)
-			}
+		case a.Kind == Local && c.stage == contested:
+			c.contest.local = &a.Numbers
+		case a.Kind == Holds && (c.silent > 0 || c.stage == blind):
+			r.holds(now, c, a.Numbers)
 		}
 	}
 }
 
+// holds records that a client still has a connection.
+func (r *release) holds(now time.Duration, c *client, n Numbers) {
+	if c.stage == blind {
+		if r.progress == nil {
+			r.progress = map[netip.Addr]time.Duration{}
+		}
+		r.progress[c.Client().Addr()] = now
+	}
+	checked := c.stage == contested || c.stage == unserved && n.Expects == c.last.Expects
+	c.silent, c.answers, c.last = 0, c.answers+1, n
+	if r.wait(now, c); !checked {
+		r.check.add(c)
+	}
+}
+
 func (r *release) deadline() time.Duration {
-	next := never
+	next := r.check.deadline()
 	for _, q := range r.queues {
 		if len(q) > 0 {
 			next = min(next, max(q[0].at, r.burstAt))
@@ -134,10 +179,10 @@ func (r *release) deadline() time.Duration {
 
 func (m *Machine) advanceRelease() {
 	r := &m.release
+	m.advanceCheck()
 	if m.now >= r.burstAt {
-		m.tickle()
+		m.sendBurst()
 	}
-	m.resetUnknown()
 	r.tallies = slices.DeleteFunc(r.tallies, func(t *tally) bool {
 		if t.open == 0 && t.Released+t.Unanswered+t.OverLimit > 0 {
 			m.emit(t.Report)
@@ -150,93 +195,78 @@ func (m *Machine) advanceRelease() {
 	}
 }
 
-// tickle serves the clients that are due, up to one burst.
-func (m *Machine) tickle() {
+// volley is one burst.
+type volley struct {
+	Reset
+	Tickle
+}
+
+func (v *volley) tickles() int { return len(v.Narrow) + (len(v.Broad)+len(v.Own))*(1+BroadACKs) }
+
+// sendBurst serves the clients that are due, and then this host's own connections. The first tickles of MaxConns clients
+// take 8 s. Their confirmations must follow within 10 s, after which connection tracking forgets a reset connection.
+func (m *Machine) sendBurst() {
 	r := &m.release
-	var t Tickle
-	packets := func() int { return len(t.Narrow) + len(t.Broad)*(1+BroadACKs) }
+	var v volley
 	for k := range r.queues {
-		for q := &r.queues[k]; len(*q) > 0 && (*q)[0].at <= m.now && packets() < burst; {
-			next := (*q)[0]
-			if *q = (*q)[1:]; next.tally == nil || next.due != next.at || !m.needsTickle(next.client) {
+		m.serve(&v, k)
+	}
+	m.promptOwn(&v)
+	if len(v.Answers) > 0 {
+		m.emit(v.Reset)
+	}
+	if v.tickles() > 0 {
+		r.burstAt = m.now + burstEvery
+		m.emit(v.Tickle)
+	}
+}
+
+// serve adds the clients of a queue that are due, while the burst has room.
+func (m *Machine) serve(v *volley, queue int) {
+	r := &m.release
+	for q := &r.queues[queue]; len(*q) > 0 && (*q)[0].at <= m.now && v.tickles() < burst; {
+		c, at := (*q)[0].client, (*q)[0].at
+		if *q = (*q)[1:]; c.tally == nil || c.due != at || !m.needsTickle(c) {
+			continue
+		}
+		switch c.stage {
+		case unserved:
+			v.Answers = append(v.Answers, Answer{c.Conn, Holds, c.last})
+		case contested:
+			if r.settle(v, c); c.tally == nil {
 				continue
 			}
-			if next.broad = next.broad || next.silent > 0; next.broad {
-				t.Broad = append(t.Broad, next.Conn)
-			} else {
-				t.Narrow = append(t.Narrow, next.Conn)
-			}
-			next.silent++
-			r.wait(m.now, next.client)
+		case blind, answered:
 		}
-	}
-	if packets() > 0 {
-		r.burstAt = m.now + burstEvery
-		m.emit(t)
+		if c.broad = c.broad || c.silent > 0; c.broad {
+			v.Broad = append(v.Broad, c.probe())
+		} else {
+			v.Narrow = append(v.Narrow, c.probe())
+		}
+		c.silent++
+		r.wait(m.now, c)
 	}
 }
 
 // needsTickle ends the release of a client that needs none.
 func (m *Machine) needsTickle(c *client) bool {
-	v := m.byAddr[c.VIP()]
-	confirmed := c.answers > 0 && c.silent > 0 // a firewall drops what a closed connection sends
-	lost := v == nil || !v.unrivalled          // the next owner has its own copy
-	if overdue := c.silent == promptSilent || c.answers == maxAnswers; overdue && !c.tally.late && !lost {
-		m.release.postpone(c)
+	r, v := &m.release, m.byAddr[c.VIP()]
+	if v == nil || !v.unrivalled { // the next owner has its own copy
+		if c.answers > 0 && !c.tally.late {
+			c.tally.Unanswered++
+		}
+		c.end()
+		return false
+	}
+	if at, known := r.progress[c.Client().Addr()]; known && c.stage == blind && m.now-at < throttledFor {
+		c.silent = min(c.silent, 1)
+	}
+	if overdue := c.silent == promptSilent || c.answers == maxAnswers; overdue && !c.tally.late {
+		r.postpone(c)
 		v.unreached = true
 	}
-	switch {
-	case confirmed || lost:
-		c.gone()
-	case c.silent == maxSilent || c.answers == maxAnswers:
+	if c.silent == maxSilent || c.answers == maxAnswers {
 		c.end()
-	default:
-		return true
 	}
-	return false
-}
-
-// resetUnknown resets the clients that the kernel has not reset. That is safe only for a connection which a complete
-// scan, begun after the client's answer, has not found here. The client may have connected again from the same port.
-func (m *Machine) resetUnknown() {
-	r, pacers := &m.release, &m.own.pacers
-	checked := pacers[Sockets].finished >= r.checkedBy[Sockets] && pacers[Published].finished >= r.checkedBy[Published]
-	if len(r.checking) > 0 && checked {
-		m.resetChecked(!m.marks && pacers[Sockets].complete && pacers[Published].complete)
-		r.checking = nil
-	}
-	if len(r.checking) > 0 || len(r.unreset) == 0 {
-		return
-	}
-	r.checking, r.unreset = r.unreset, nil
-	for s := range sources {
-		r.checkedBy[s] = pacers[s].started + 1
-	}
-	for _, v := range m.vips {
-		if v.held() {
-			v.rescan()
-		}
-	}
-}
-
-// resetChecked ends resetUnknown. certain says that the scans have shown every connection that this host serves.
-func (m *Machine) resetChecked(certain bool) {
-	var lists [][]Conn
-	for _, v := range m.vips {
-		lists = append(lists, v.conns[:]...)
-	}
-	here := setOf(lists...)
-	var reset Reset
-	for _, c := range m.release.checking {
-		switch v := m.byAddr[c.VIP()]; {
-		case c.tally == nil || v == nil || !v.unrivalled:
-		case here[c.Conn]:
-			c.end()
-		case certain:
-			reset.Answers = append(reset.Answers, Answer{Conn: c.Conn, Expects: c.expects})
-		}
-	}
-	if len(reset.Answers) > 0 {
-		m.emit(reset)
-	}
+	return c.tally != nil
 }

@@ -10,7 +10,8 @@ import (
 func (r Report) Entry() node.Entry {
 	detail := "reset " + connections(r.Released) + " to the former owner, so that the clients can reconnect"
 	if r.Unanswered > 0 {
-		detail += "; could not yet reset " + connections(r.Unanswered) + ", whose clients have gone, or still wait and cannot be reached"
+		detail += "; " + connections(r.Unanswered) + " unconfirmed: such a client may still wait, " +
+			"or it has gone, was reset by the former owner, or is behind a firewall that drops its answer"
 	}
 	if r.OverLimit > 0 {
 		detail += fmt.Sprintf("; did not know %s beyond the limit of %d", connections(r.OverLimit), MaxConns)

@@ -48,6 +48,9 @@ func (k *Kernel) inputLocal(to, from netip.AddrPort, t wire.TCP) bool {
 		}
 		k.SendSegment(s, wire.SYN|wire.ACK)
 		return true
+	case t.Flags&wire.RST != 0:
+		k.Destroy(s)
+		return known
 	default:
 		return known
 	}

@@ -92,20 +92,21 @@ func resetContained(open map[stranded.Conn]bool) error {
 	var w wire
 	defer w.close()
 	for attempt := 0; attempt < 2 && len(open) > 0; attempt++ {
-		conns, peers := slices.Collect(maps.Keys(open)), map[netip.Addr]bool{}
-		for _, c := range conns {
-			peers[c.VIP()] = true
+		var probes []stranded.Probe
+		peers := map[netip.Addr]bool{}
+		for c := range open {
+			probes, peers[c.VIP()] = append(probes, stranded.Probe{Conn: c, Ack: stranded.BlindAck}), true
 		}
-		t := stranded.Tickle{Narrow: conns}
+		t := stranded.Tickle{Narrow: probes}
 		if attempt > 0 {
-			t = stranded.Tickle{Broad: conns}
+			t = stranded.Tickle{Broad: probes}
 		}
 		if err := w.tickle(slices.Collect(maps.Keys(peers)), t); err != nil {
 			return err
 		}
 		for end := time.Now().Add(containerWait); len(open) > 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
 			for _, a := range w.read() {
-				if open[a.Conn] && !a.Ends {
+				if open[a.Conn] && a.Kind == stranded.Holds {
 					w.reset(stranded.Reset{Answers: []stranded.Answer{a}})
 				}
 				delete(open, a.Conn)

@@ -13,7 +13,7 @@ import (
 
 // endLocal aborts the sockets of those clients that run on this host. An IPv6 socket keeps its route to the former
 // owner, so it does not answer this host. It returns an answer in the name of each.
-func endLocal(conns []stranded.Conn) (answers stranded.Answers) {
+func endLocal(conns []stranded.Probe) (answers stranded.Answers) {
 	if len(conns) == 0 {
 		return nil
 	}
@@ -30,7 +30,8 @@ func endLocal(conns []stranded.Conn) (answers stranded.Answers) {
 		}
 		missing, err := conntable.Destroy([]conntable.Socket{conntable.SocketOf(c.Client(), c.Service())})
 		if err == nil && len(missing) == 0 {
-			answers = append(answers, stranded.Answer{Conn: c}, stranded.Answer{Conn: c, Ends: true})
+			answers = append(answers, stranded.Answer{Conn: c.Conn, Kind: stranded.Holds},
+				stranded.Answer{Conn: c.Conn, Kind: stranded.Ended})
 		}
 	}
 	return answers

@@ -16,42 +16,43 @@ const (
 
 // wire has the sockets for tickles and their answers, for as long as they are in use.
 type wire struct {
-	sender  *tickle.Sender
-	capture *tickle.Capture // nil while the sockets are closed
+	sender  *tickle.Sender  // nil while the sockets are closed
+	capture *tickle.Capture // nil while no answer is expected
 	until   time.Time
 }
 
-func (w *wire) isOpen() bool { return w.capture != nil }
+func (w *wire) isOpen() bool { return w.sender != nil }
+
+func (w *wire) open() (err error) {
+	if w.until = time.Now().Add(listenFor); !w.isOpen() {
+		w.sender, err = tickle.NewSender()
+	}
+	return err
+}
 
 // tickle sends to clients, and listens for what they send to some addresses.
 func (w *wire) tickle(addrs []netip.Addr, t stranded.Tickle) (err error) {
-	if !w.isOpen() {
-		if w.sender, err = tickle.NewSender(); err != nil {
-			return err
-		}
-		if w.capture, err = tickle.Listen(addrs); err != nil {
-			w.sender.Close()
-			return err
-		}
+	if err = w.open(); err == nil && w.capture == nil && len(t.Narrow)+len(t.Broad) > 0 {
+		w.capture, err = tickle.Listen(addrs)
 	}
-	w.until = time.Now().Add(listenFor)
-	w.sender.Tickle(t)
-	return nil
+	if err == nil {
+		w.sender.Tickle(t)
+	}
+	return err
 }
 
-// reset does nothing after a long scan. The clients are then tickled again.
+// reset leaves it to the tickle that follows to report a failure.
 func (w *wire) reset(r stranded.Reset) {
-	if w.isOpen() {
+	if w.open() == nil {
 		w.sender.Reset(r.Answers)
 	}
 }
 
-func (w *wire) read() stranded.Answers {
-	if !w.isOpen() {
-		return nil
+func (w *wire) read() (answers stranded.Answers) {
+	if w.capture != nil {
+		answers = append(w.capture.Read(), w.sender.Read()...)
 	}
-	answers := w.capture.Read()
-	if time.Now().After(w.until) {
+	if w.isOpen() && time.Now().After(w.until) {
 		w.close()
 	}
 	return answers
@@ -66,9 +67,11 @@ func (w *wire) nextRead(wait time.Duration) time.Duration {
 }
 
 func (w *wire) close() {
-	if w.isOpen() {
+	if w.capture != nil {
 		w.capture.Close()
-		go w.sender.Close() // it has a packet socket too
-		*w = wire{}
 	}
+	if w.isOpen() {
+		go w.sender.Close() // it has a packet socket too
+	}
+	*w = wire{}
 }

@@ -2,7 +2,6 @@ package tickle
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -47,13 +46,27 @@ func (c *Capture) open(addrs []netip.Addr) error {
 		return err
 	}
 	c.fds = append(c.fds, fd)
+	filter := slices.Concat(onlyShort(), rawtcp.OnlyTCP(addrs[0].Is6()), rawtcp.OnlyTo(addrs),
+		rawtcp.ForThisHost(), accept())
+	return receive(fd, filter, etherType(addrs[0]))
+}
+
+func onlyShort() []bpf.Instruction {
+	length := []bpf.Instruction{bpf.LoadExtension{Num: bpf.ExtLen}}
+	return append(length, rawtcp.Require(bpf.JumpLessOrEqual, maxAnswer)...)
+}
+
+func accept() []bpf.Instruction { return []bpf.Instruction{bpf.RetConstant{Val: maxAnswer}} }
+
+// receive binds a packet socket to a protocol on all interfaces.
+func receive(fd int, filter []bpf.Instruction, protocol uint16) error {
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, captureBuffer) != nil {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, captureBuffer)
 	}
-	filter := slices.Concat([]bpf.Instruction{bpf.LoadExtension{Num: bpf.ExtLen}}, rawtcp.Require(bpf.JumpLessOrEqual, maxAnswer),
-		rawtcp.OnlyTCP(addrs[0].Is6()), rawtcp.OnlyTo(addrs), rawtcp.ForThisHost(), []bpf.Instruction{bpf.RetConstant{Val: maxAnswer}})
-	return errors.Join(frame.Attach(fd, filter),
-		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: frame.Htons(etherType(addrs[0]))}))
+	if err := frame.Attach(fd, filter); err != nil {
+		return err
+	}
+	return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: frame.Htons(protocol)})
 }
 
 // Close does not wait for the kernel, which takes an RCU grace period for each socket.
@@ -65,28 +78,48 @@ func (c *Capture) Close() {
 
 // Read returns the segments that have arrived. It does not wait.
 func (c *Capture) Read() (list stranded.Answers) {
-	var buf [maxAnswer]byte
 	for _, fd := range c.fds {
-		for range maxRead {
-			n, err := unix.Read(fd, buf[:])
-			if err != nil {
-				break
-			}
-			if a, valid := parseAnswer(buf[:n]); valid {
-				list = append(list, a)
-			}
+		list = append(list, read(fd)...)
+	}
+	return list
+}
+
+func read(fd int) (list stranded.Answers) {
+	var buf [maxAnswer]byte
+	for range maxRead {
+		n, err := unix.Read(fd, buf[:])
+		if err != nil {
+			break
+		}
+		if a, valid := parseAnswer(buf[:n]); valid {
+			list = append(list, a)
 		}
 	}
 	return list
 }
 
+// parseAnswer takes the packet's sender for the client.
 func parseAnswer(packet []byte) (a stranded.Answer, valid bool) {
+	const offTTL, offHopLimit = 8, 7
 	from, to, tcp := rawtcp.Split(packet)
 	if tcp == nil {
 		return a, false
 	}
-	be, flags := binary.BigEndian, tcp[13]
+	be := binary.BigEndian
 	a.Conn = stranded.ConnOf(netip.AddrPortFrom(to, be.Uint16(tcp[2:])), netip.AddrPortFrom(from, be.Uint16(tcp)))
-	a.Ends, a.Expects = flags&(rawtcp.RST|rawtcp.SYN) != 0, be.Uint32(tcp[8:])
-	return a, a.Ends || flags&rawtcp.ACK != 0
+	a.Seq, a.Expects, a.Window = be.Uint32(tcp[4:]), be.Uint32(tcp[8:]), be.Uint16(tcp[14:])
+	if a.TTL = packet[offTTL]; from.Is6() {
+		a.TTL = packet[offHopLimit]
+	}
+	switch tcp[13] & (rawtcp.SYN | rawtcp.RST | rawtcp.ACK) {
+	case rawtcp.ACK:
+		a.Kind = stranded.Holds
+	case rawtcp.RST, rawtcp.RST | rawtcp.ACK:
+		a.Kind = stranded.Refuses
+	case rawtcp.SYN:
+		a.Kind = stranded.Ended
+	default:
+		return a, false
+	}
+	return a, true
 }

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 
+	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
 	"quorate/internal/base/nowait"
@@ -21,9 +23,10 @@ const sendBuffer = 16 << 20
 type Sender struct {
 	ip4, ip6, frames int
 	hops             *hops
+	watching         bool
 }
 
-// NewSender opens the sockets, which receive nothing.
+// NewSender opens the sockets, which receive nothing yet.
 func NewSender() (*Sender, error) {
 	open := func(family, kind, protocol int) (int, error) {
 		fd, err := unix.Socket(family, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol)
@@ -56,32 +59,86 @@ func (s *Sender) Close() {
 	}
 }
 
-// Tickle performs the action.
+// Tickle performs the action. The bare ACKs go first. A client answers one segment in 500 ms, and a SYN+ACK would use
+// that up even if the limit on challenge ACKs suppresses the answer.
 func (s *Sender) Tickle(t stranded.Tickle) {
-	for _, list := range [][]stranded.Conn{t.Narrow, t.Broad} {
-		for _, c := range list {
-			packet := rawtcp.Segment(c.Service(), c.Client(), rand.Uint32(), rand.Uint32(), rawtcp.SYN|rawtcp.ACK)
-			if s.route(c, packet) != nil { // this host's firewall has dropped it
-				s.bypass(c, packet)
-			}
+	for _, p := range t.Broad {
+		if p.Exact {
+			s.bypass(p.Conn, rawtcp.Segment(p.Service(), p.Client(), p.Seq, p.Ack, rawtcp.ACK))
+			continue
+		}
+		for _, packet := range blindACKs(p.Conn) {
+			s.bypass(p.Conn, packet)
 		}
 	}
-	for _, c := range t.Broad {
-		const half = 1 << 31
-		seq, ack := rand.Uint32(), rand.Uint32()
-		for k := range uint32(stranded.BroadACKs) {
-			s.bypass(c, rawtcp.Segment(c.Service(), c.Client(), seq+k%2*half, ack+k/2*half, rawtcp.ACK))
+	for _, p := range slices.Concat(t.Narrow, t.Broad) {
+		if !p.Exact {
+			p.Seq = rand.Uint32()
+		}
+		if p.Contested {
+			s.watch()
+		}
+		packet := rawtcp.Segment(p.Service(), p.Client(), p.Seq, p.Ack, rawtcp.SYN|rawtcp.ACK)
+		if s.route(p.Conn, packet) != nil { // this host's firewall has dropped it
+			s.bypass(p.Conn, packet)
+		}
+	}
+	for _, c := range t.Own {
+		for _, packet := range blindACKs(reversed(c)) {
+			_ = s.route(reversed(c), packet) // a stateful firewall passes only one
 		}
 	}
 }
 
-// Reset ends the connections at the clients that have sent some answers.
+// blindACKs returns the bare ACKs for a receiver whose numbers are unknown. None acknowledges stranded.BlindAck.
+func blindACKs(c stranded.Conn) (packets [stranded.BroadACKs][]byte) {
+	const half = 1 << 31
+	seq, ack := rand.Uint32(), stranded.BlindAck+1+rand.Uint32N(half-1)
+	for k := range uint32(len(packets)) {
+		packets[k] = rawtcp.Segment(c.Service(), c.Client(), seq+k%2*half, ack+k/2*half, rawtcp.ACK)
+	}
+	return packets
+}
+
+// reversed returns the connection whose segments go from the client to the service.
+func reversed(c stranded.Conn) stranded.Conn { return stranded.ConnOf(c.Client(), c.Service()) }
+
+// Reset ends the connections at the senders of some answers.
 func (s *Sender) Reset(answers []stranded.Answer) {
 	for _, a := range answers {
-		if packet := rawtcp.Segment(a.Service(), a.Client(), a.Expects, 0, rawtcp.RST); !s.bypass(a.Conn, packet) {
-			_ = s.route(a.Conn, packet)
+		c, isLocal := a.Conn, a.Kind == stranded.Local
+		if isLocal {
+			c = reversed(c)
+		}
+		packet := rawtcp.Segment(c.Service(), c.Client(), a.Expects, 0, rawtcp.RST)
+		if isLocal || !s.bypass(c, packet) {
+			_ = s.route(c, packet)
 		}
 	}
+}
+
+// watch makes the socket for frames receive the short packets that leave this host. The kernel does not pass a socket
+// its own frames, so the bare ACKs of a tickle are not among them. After a failure, the next contest tries again.
+func (s *Sender) watch() {
+	if s.watching {
+		return
+	}
+	filter := slices.Concat([]bpf.Instruction{bpf.LoadExtension{Num: bpf.ExtType}},
+		rawtcp.Require(bpf.JumpEqual, unix.PACKET_OUTGOING), onlyShort(), accept())
+	s.watching = receive(s.frames, filter, unix.ETH_P_ALL) == nil
+}
+
+// Read returns the Local answers, if a Contested probe has asked for them. It does not wait.
+func (s *Sender) Read() (list stranded.Answers) {
+	if !s.watching {
+		return nil
+	}
+	for _, a := range read(s.frames) {
+		if a.Kind == stranded.Holds {
+			list = append(list, stranded.Answer{Conn: reversed(a.Conn), Kind: stranded.Local, Numbers: a.Numbers})
+		}
+	}
+	return list
 }
 
 // route names the source address, which policy routing may need.
