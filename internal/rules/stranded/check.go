@@ -24,11 +24,12 @@ func (k *check) add(c *client) {
 	k.waiting = append(k.waiting, question{c, c.last.Expects})
 }
 
-func (k *check) deadline() time.Duration {
-	if len(k.waiting) == 0 || len(k.running) > 0 {
-		return never
+// checkTime returns when the next check begins. Its clients would wait behind the first tickles, so it does too.
+func (r *release) checkTime() time.Duration {
+	if k := &r.check; len(k.waiting) > 0 && len(k.running) == 0 && len(r.queues[newQueue]) == 0 {
+		return k.nextAt
 	}
-	return k.nextAt
+	return never
 }
 
 func (m *Machine) advanceCheck() {
@@ -36,7 +37,7 @@ func (m *Machine) advanceCheck() {
 	if len(k.running) > 0 && sockets.finished >= k.scans[Sockets] && published.finished >= k.scans[Published] {
 		m.finishCheck(!m.marks && sockets.complete && published.complete)
 	}
-	if m.now < k.deadline() {
+	if m.now < m.release.checkTime() {
 		return
 	}
 	k.running, k.waiting, k.nextAt = k.waiting, nil, m.now+checkEvery

@@ -168,7 +168,7 @@ func (r *release) holds(now time.Duration, c *client, n Numbers) {
 }
 
 func (r *release) deadline() time.Duration {
-	next := r.check.deadline()
+	next := r.checkTime()
 	for _, q := range r.queues {
 		if len(q) > 0 {
 			next = min(next, max(q[0].at, r.burstAt))
