@@ -32,14 +32,16 @@ func (s *waitingSite) openPool(host string, skip, count int, port uint16) (list 
 	return list
 }
 
-// listenQuietly opens manyPort on a host. Its connections stay in the accept queue, so they never send anything.
+// listenQuietly opens manyPort on a host. Its connections stay in the accept queue, so they never send
+// anything.
 func (s *waitingSite) listenQuietly(host string) {
 	ln, err := s.lab.Host(host).Listen("tcp", fmt.Sprint(":", manyPort))
 	s.check(err)
 	s.Cleanup(func() { _ = ln.Close() })
 }
 
-// releasesPool waits until all of a pool has ended and d2 says so. d2 must never count a client that still waits.
+// releasesPool waits until all of a pool has ended and d2 says so. d2 must never count a client that still
+// waits.
 func (s *waitingSite) releasesPool(count int, limit time.Duration) {
 	s.Helper()
 	began := time.Now()
@@ -67,8 +69,8 @@ const (
 	onlyChallenges = "iifname eth0 tcp flags == ack drop;"
 )
 
-// The owner loses power, and the path to its clients hinders their release. The directors' firewall keeps their
-// kernels from resetting a client.
+// The owner loses power, and the path to its clients hinders their release. The directors' firewall keeps
+// their kernels from resetting a client.
 func TestReleaseIsConfirmed(t *testing.T) {
 	t.Parallel()
 	begin := func(t *testing.T, count int, router string) *waitingSite {
@@ -109,7 +111,8 @@ func TestReleaseIsConfirmed(t *testing.T) {
 	})
 }
 
-// isolation cuts d1 off without a loss of carrier. Its members' streams stay cut until the table "streams" is deleted.
+// isolation cuts d1 off without a loss of carrier. Its members' streams stay cut until the table "streams" is
+// deleted.
 const isolation = `table bridge cut { chain forward { type filter hook forward priority 0;
 	iifname "d1" drop; oifname "d1" drop; }; }
 table bridge streams { chain forward { type filter hook forward priority 0;
@@ -119,8 +122,9 @@ table bridge streams { chain forward { type filter hook forward priority 0;
 const publishesPort = `add rule inet published prerouting tcp dport %d dnat ip to 172.17.0.2
 add rule inet published prerouting tcp dport %[1]d dnat ip6 to fd17::2`
 
-// The owner is cut off, returns and wins before it hears of its successor. Of the clients that the successor has reset,
-// some have connected to it from the same port. The successor could not reach k1, whose connections must survive.
+// The owner is cut off, returns and wins before it hears of its successor. Of the clients that the successor
+// has reset, some have connected to it from the same port. The successor could not reach k1, whose
+// connections must survive.
 func TestReturningOwnerClosesItsSide(t *testing.T) {
 	t.Parallel()
 	for name, firewall := range map[string]string{"plain": "", "firewalls": hardened, "dnat": hardened} {
@@ -136,8 +140,8 @@ func TestReturningOwnerClosesItsSide(t *testing.T) {
 				s.listenQuietly(servers[d])
 			}
 			s.nft("gw", either(firewall == "", "", fmt.Sprintf(dropsInvalid, "")))
-			s.nft("d2", fmt.Sprintf("table netdev blind { chain out { type filter hook egress device eth0 priority 0; "+
-				"tcp dport %d-%d drop; }; }", firstPoolPort+2*count, firstPoolPort+3*count))
+			s.nft("d2", fmt.Sprintf("table netdev blind { chain out { type filter hook egress device eth0 "+
+				"priority 0; tcp dport %d-%d drop; }; }", firstPoolPort+2*count, firstPoolPort+3*count))
 			s.begin()
 			pool := s.openPool("client", 0, 2*count, manyPort)
 			kept := s.openPool("k1", 2*count, count, localPort)

@@ -9,8 +9,8 @@ import (
 	"quorate/sim/wire"
 )
 
-// capture passes on the segments for the local service. The simulated TCP has no true numbers, so every segment gets
-// those that fit every probe.
+// capture passes on the segments for the local service. The simulated TCP has no true numbers, so every
+// segment gets those that fit every probe.
 func (r *releaser) capture(f *wire.Frame) {
 	if r == nil {
 		return

@@ -5,8 +5,9 @@ import "time"
 // checkEvery keeps a long release from scanning without a pause.
 const checkEvery = 100 * time.Millisecond
 
-// check finds out whether this host has the connections of the clients that have answered. A client may have connected
-// again from the same port. So a reset is safe only if a complete scan, begun after the answer, has not found it.
+// check finds out whether this host has the connections of the clients that have answered. A client may have
+// connected again from the same port. So a reset is safe only if a complete scan, begun after the answer, has
+// not found it.
 type check struct {
 	waiting, running []question
 	scans            [sources]int // that decide the running ones
@@ -24,7 +25,8 @@ func (k *check) add(c *client) {
 	k.waiting = append(k.waiting, question{c, c.last.Expects})
 }
 
-// checkTime returns when the next check begins. Its clients would wait behind the first tickles, so it does too.
+// checkTime returns when the next check begins. Its clients would wait behind the first tickles, so it does
+// too.
 func (r *release) checkTime() time.Duration {
 	if k := &r.check; len(k.waiting) > 0 && len(k.running) == 0 && len(r.queues[newQueue]) == 0 {
 		return k.nextAt
@@ -34,7 +36,8 @@ func (r *release) checkTime() time.Duration {
 
 func (m *Machine) advanceCheck() {
 	k, sockets, published := &m.release.check, &m.own.pacers[Sockets], &m.own.pacers[Published]
-	if len(k.running) > 0 && sockets.finished >= k.scans[Sockets] && published.finished >= k.scans[Published] {
+	scanned := sockets.finished >= k.scans[Sockets] && published.finished >= k.scans[Published]
+	if len(k.running) > 0 && scanned {
 		m.finishCheck(!m.marks && sockets.complete && published.complete)
 	}
 	if m.now < m.release.checkTime() {
@@ -49,8 +52,8 @@ func (m *Machine) advanceCheck() {
 	}
 }
 
-// finishCheck gives the clients their next stage. certain says that the scans have shown every connection that this
-// host serves.
+// finishCheck gives the clients their next stage. certain says that the scans have shown every connection
+// that this host serves.
 func (m *Machine) finishCheck(certain bool) {
 	var lists [][]Conn
 	for _, v := range m.vips {

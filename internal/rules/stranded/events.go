@@ -98,21 +98,21 @@ type Scan struct {
 	Services Services
 }
 
-// Tickle prompts clients for Answers. Each gets a SYN+ACK, which Linux's connection tracking lets pass whatever its
-// numbers are. The clients in Broad first get bare ACKs, for firewalls that drop the SYN+ACK, and for kernels that
-// limit their challenge ACKs.
+// Tickle prompts clients for Answers. Each gets a SYN+ACK, which Linux's connection tracking lets pass
+// whatever its numbers are. The clients in Broad first get bare ACKs, for firewalls that drop the SYN+ACK,
+// and for kernels that limit their challenge ACKs.
 type Tickle struct {
 	Narrow, Broad []Probe
-	// Own are connections of this host. Its end of each gets BroadACKs in the client's name, and so sends the client
-	// an ACK with the true numbers.
+	// Own are connections of this host. Its end of each gets BroadACKs in the client's name, and so sends the
+	// client an ACK with the true numbers.
 	Own []Conn
 }
 
 // Probe is the tickle of one client.
 type Probe struct {
 	Conn
-	// Exact says that the client has answered, so that Seq and Ack are in its window, and one bare ACK is enough.
-	// Otherwise the SYN+ACK acknowledges BlindAck, and the bare ACKs any other number.
+	// Exact says that the client has answered, so that Seq and Ack are in its window, and one bare ACK is
+	// enough. Otherwise the SYN+ACK acknowledges BlindAck, and the bare ACKs any other number.
 	Exact    bool
 	Seq, Ack uint32
 	// Contested says that the connection is also in Own, and that its Local answer is wanted.
@@ -123,12 +123,12 @@ type Probe struct {
 // connection tracking passes the one whose numbers are both in the past.
 const BroadACKs = 4
 
-// BlindAck is arbitrary. A reset has the acknowledgement number of the segment that it answers as its sequence number
-// (RFC 9293 3.10.7.1), so BlindAck identifies the reset to a SYN+ACK.
+// BlindAck is arbitrary. A reset has the acknowledgement number of the segment that it answers as its
+// sequence number (RFC 9293 3.10.7.1), so BlindAck identifies the reset to a SYN+ACK.
 const BlindAck = 0x71756f72
 
-// Reset answers segments with resets. Those to a client bypass this host's firewall, which may have kept the kernel
-// from sending them. A Local answer gets one in the client's name.
+// Reset answers segments with resets. Those to a client bypass this host's firewall, which may have kept the
+// kernel from sending them. A Local answer gets one in the client's name.
 type Reset struct{ Answers []Answer }
 
 // Close ends this host's side of the connections to some services. The driver skips a VIP that is on this host.

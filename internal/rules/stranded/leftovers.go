@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// An owner that was cut off still has its sockets when it returns, although a successor may have reset their clients.
-// It need not have heard of that successor, so it lets the clients decide:
+// An owner that was cut off still has its sockets when it returns, although a successor may have reset their
+// clients. It need not have heard of that successor, so it lets the clients decide:
 //
-//   - Each old socket is prompted to send an ACK, as for TCP keepalive. A client that has the connection ignores it.
-//     Any other answers with a reset, which closes the socket. See review.
-//   - A client that has connected to the successor from the same port, as that of NFS does, sends no reset. Both ends
-//     discard each other's segments for ever. That connection is on the successor's list. See contest.
+//   - Each old socket is prompted to send an ACK, as for TCP keepalive. A client that has the connection
+//     ignores it. Any other answers with a reset, which closes the socket. See review.
+//   - A client that has connected to the successor from the same port, as that of NFS does, sends no reset.
+//     Both ends discard each other's segments for ever. That connection is on the successor's list. See
+//     contest.
 
 // reviewPauses precede the rounds of a review. The later ones make up for lost packets and stale ARP entries.
 var reviewPauses = [...]time.Duration{0, 2 * retryPause, longestPause}
@@ -29,7 +30,8 @@ func (m *Machine) beginReview(v *vip) {
 	v.review = review{conns: slices.Concat(v.conns[:]...), due: m.now + reviewPauses[0]}
 }
 
-// noteHeard begins the reviews if a director has been silent for long enough to have served the VIPs meanwhile.
+// noteHeard begins the reviews if a director has been silent for long enough to have served the VIPs
+// meanwhile.
 func (m *Machine) noteHeard(member string) {
 	last, known := m.heardAt[member]
 	if m.heardAt[member] = m.now; !known || m.now-last < silentAfter {
@@ -95,8 +97,8 @@ func (m *Machine) promptOwn(out *volley) {
 	}
 }
 
-// contest compares the numbers of a client with those of this host's socket for the same ports. Either the client has
-// already connected to this host again, or the socket is left from an earlier connection.
+// contest compares the numbers of a client with those of this host's socket for the same ports. Either the
+// client has already connected to this host again, or the socket is left from an earlier connection.
 type contest struct {
 	local   *Numbers // since the last comparison
 	answers uint8    // the client's count at the last comparison
@@ -116,8 +118,9 @@ func apart(sender, receiver Numbers) bool {
 	return distance > max(uint32(receiver.Window)<<maxWindowScale, leastDistance)
 }
 
-// settle ends the release of a client whose connection this host serves. It resets a socket that is apart from its
-// client in two comparisons, between which neither has received anything. Until then it asks for more answers.
+// settle ends the release of a client whose connection this host serves. It resets a socket that is apart
+// from its client in two comparisons, between which neither has received anything. Until then it asks for
+// more answers.
 func (r *release) settle(v *volley, c *client) {
 	k := c.contest
 	if k.local == nil || k.answers == c.answers {

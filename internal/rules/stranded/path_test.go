@@ -12,7 +12,8 @@ type path struct {
 	dropsSYNACK bool
 	forgets     bool // it drops its state as soon as a reset has passed
 	forgotten   bool
-	// renewed says that the client has connected again from the same port, so that an older socket has other numbers.
+	// renewed says that the client has connected again from the same port, so that an older socket has other
+	// numbers.
 	renewed bool
 	quietTo time.Duration // the client answers one invalid segment in 500 ms
 }

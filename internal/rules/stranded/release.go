@@ -18,8 +18,8 @@ const (
 	promptSilent = 3
 	// A client is also given up after maxAnswers, because no reset seems to reach it.
 	maxAnswers = 12
-	// Before Linux 6.0, a host sends about 1,000 challenge ACKs a second. So the silence of a connection does not
-	// count for throttledFor after another one from the same address has first answered.
+	// Before Linux 6.0, a host sends about 1,000 challenge ACKs a second. So the silence of a connection does
+	// not count for throttledFor after another one from the same address has first answered.
 	throttledFor = 1500 * time.Millisecond
 	// maxTracked limits the memory for the lists of all directors together.
 	maxTracked = 2 * MaxConns
@@ -33,8 +33,8 @@ func pauseAfter(silent uint8) time.Duration {
 	return min(retryPause<<(silent-2), longestPause)
 }
 
-// stage is how far the release of a client has come. A reset by this host's kernel can end the connection at any
-// stage, but only the client's own reset or SYN confirms that.
+// stage is how far the release of a client has come. A reset by this host's kernel can end the connection at
+// any stage, but only the client's own reset or SYN confirms that.
 type stage uint8
 
 const (
@@ -61,11 +61,13 @@ func (c *client) probe() Probe {
 	if c.stage == blind {
 		return Probe{Conn: c.Conn, Ack: BlindAck}
 	}
-	return Probe{Conn: c.Conn, Exact: true, Seq: c.last.Expects - 1, Ack: c.last.Seq, Contested: c.stage == contested}
+	return Probe{Conn: c.Conn, Exact: true, Seq: c.last.Expects - 1, Ack: c.last.Seq,
+		Contested: c.stage == contested}
 }
 
-// sentReset reports whether a reset is the client's answer to a probe. A masquerading router answers the segments that
-// it does not translate with resets of its own. Those have another number, or have passed fewer hops.
+// sentReset reports whether a reset is the client's answer to a probe. A masquerading router answers the
+// segments that it does not translate with resets of its own. Those have another number, or have passed fewer
+// hops.
 func (c *client) sentReset(n Numbers) bool {
 	return n.Seq == c.probe().Ack && (c.stage == blind || n.TTL == c.last.TTL)
 }
@@ -83,7 +85,8 @@ type turn struct {
 	at time.Duration
 }
 
-// The queues of a release. Each is sorted, and the first tickle of one client precedes the retries of all others.
+// The queues of a release. Each is sorted, and the first tickle of one client precedes the retries of all
+// others.
 const (
 	newQueue     = iota
 	checkedQueue // a scan has just decided their stage
@@ -94,7 +97,7 @@ const (
 type release struct {
 	clients  map[Conn]*client // also those that are done, because a page may arrive again
 	queues   [pausedQueue + maxSilent + 1][]turn
-	progress map[netip.Addr]time.Duration // when a connection from a client's address last left the stage blind
+	progress map[netip.Addr]time.Duration // by client address: the last first answer of a connection
 	tallies  []*tally
 	burstAt  time.Duration
 	endedAt  time.Duration // of the last tally
@@ -203,8 +206,9 @@ type volley struct {
 
 func (v *volley) tickles() int { return len(v.Narrow) + (len(v.Broad)+len(v.Own))*(1+BroadACKs) }
 
-// sendBurst serves the clients that are due, and then this host's own connections. The first tickles of MaxConns clients
-// take 8 s. Their confirmations must follow within 10 s, after which connection tracking forgets a reset connection.
+// sendBurst serves the clients that are due, and then this host's own connections. The first tickles of
+// MaxConns clients take 8 s. Their confirmations must follow within 10 s, after which connection tracking
+// forgets a reset connection.
 func (m *Machine) sendBurst() {
 	r := &m.release
 	var v volley

@@ -55,7 +55,8 @@ func TestReleaseRestsOnEvidence(t *testing.T) {
 	}
 }
 
-// A pool behind a strict firewall can answer only with challenge ACKs. It ends at the rate that its kernel allows.
+// A pool behind a strict firewall can answer only with challenge ACKs. It ends at the rate that its kernel
+// allows.
 func TestPoolWithLimitedChallenges(t *testing.T) {
 	const pool = 20 * challengeLimit
 	b := newBench(t, 1, testSite)
@@ -73,8 +74,9 @@ func TestPoolWithLimitedChallenges(t *testing.T) {
 	b.reported(Report{Released: pool})
 }
 
-// The owner is cut off, and its successor resets two thirds of the clients. Half of those connect again from the same
-// port. The owner returns, and has heard no notice of the successor by the time that it has the VIP alone.
+// The owner is cut off, and its successor resets two thirds of the clients. Half of those connect again from
+// the same port. The owner returns, and has heard no notice of the successor by the time that it has the VIP
+// alone.
 func TestReturningOwnerClosesWhatWasReset(t *testing.T) {
 	for seed := range uint64(40) {
 		b := newBench(t, seed, testSite)
@@ -99,9 +101,10 @@ func TestReturningOwnerClosesWhatWasReset(t *testing.T) {
 		b.run(time.Duration(b.rnd.IntN(8)) * time.Second)
 		b.loss, b.muted = 0, seed%4 < 2
 		b.run(10 * time.Second)
-		if !slices.Equal(b.d1.sockets, kept) || len(b.open) != len(kept) || b.d1.total().Released != len(renewed) {
-			t.Errorf("seed %d: %d sockets and %d clients are left, after %+v", seed, len(b.d1.sockets), len(b.open),
-				b.d1.reports)
+		onlyKept := slices.Equal(b.d1.sockets, kept) && len(b.open) == len(kept)
+		if !onlyKept || b.d1.total().Released != len(renewed) {
+			t.Errorf("seed %d: %d sockets and %d clients are left, after %+v", seed, len(b.d1.sockets),
+				len(b.open), b.d1.reports)
 		}
 		before := b.d1.prompts
 		if b.run(time.Minute); b.d1.prompts != before {

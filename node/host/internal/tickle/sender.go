@@ -59,8 +59,8 @@ func (s *Sender) Close() {
 	}
 }
 
-// Tickle performs the action. The bare ACKs go first. A client answers one segment in 500 ms, and a SYN+ACK would use
-// that up even if the limit on challenge ACKs suppresses the answer.
+// Tickle performs the action. The bare ACKs go first. A client answers one segment in 500 ms, and a SYN+ACK
+// would use that up even if the limit on challenge ACKs suppresses the answer.
 func (s *Sender) Tickle(t stranded.Tickle) {
 	for _, p := range t.Broad {
 		if p.Exact {
@@ -90,7 +90,8 @@ func (s *Sender) Tickle(t stranded.Tickle) {
 	}
 }
 
-// blindACKs returns the bare ACKs for a receiver whose numbers are unknown. None acknowledges stranded.BlindAck.
+// blindACKs returns the bare ACKs for a receiver whose numbers are unknown. None acknowledges
+// stranded.BlindAck.
 func blindACKs(c stranded.Conn) (packets [stranded.BroadACKs][]byte) {
 	const half = 1 << 31
 	seq, ack := rand.Uint32(), stranded.BlindAck+1+rand.Uint32N(half-1)
@@ -117,8 +118,9 @@ func (s *Sender) Reset(answers []stranded.Answer) {
 	}
 }
 
-// watch makes the socket for frames receive the short packets that leave this host. The kernel does not pass a socket
-// its own frames, so the bare ACKs of a tickle are not among them. After a failure, the next contest tries again.
+// watch makes the socket for frames receive the short packets that leave this host. The kernel does not pass
+// a socket its own frames, so the bare ACKs of a tickle are not among them. After a failure, the next contest
+// tries again.
 func (s *Sender) watch() {
 	if s.watching {
 		return
@@ -135,7 +137,8 @@ func (s *Sender) Read() (list stranded.Answers) {
 	}
 	for _, a := range read(s.frames) {
 		if a.Kind == stranded.Holds {
-			list = append(list, stranded.Answer{Conn: reversed(a.Conn), Kind: stranded.Local, Numbers: a.Numbers})
+			a.Conn, a.Kind = reversed(a.Conn), stranded.Local
+			list = append(list, a)
 		}
 	}
 	return list
