@@ -59,6 +59,7 @@ func BenchmarkPacketCost(b *testing.B) {
 	needInstructionClock(b)
 	b.Run("steady", steadyPacketCost)
 	b.Run("bursts", burstPacketCost)
+	b.Run("release", releasePacketCost)
 }
 
 // By then, the rules that follow a takeover have gone, and a new listener has been noticed.

@@ -17,22 +17,28 @@ import (
 )
 
 const (
-	manyWaiting = 100_000
-	manyPort    = 83
-	idleSample  = time.Minute
+	manyPort   = 83
+	idleSample = time.Minute
 )
 
-// Lists 100,000 idle connections, and releases them after a power loss. The owner's cost is compared with that of the
-// same directors and connections under release_clients off. A health check connects four times a second throughout.
+// Lists 1,000 or 100,000 idle connections, and releases them after a power loss. The owner's cost is compared
+// with that of the same directors and connections under release_clients off. A health check connects four
+// times a second throughout.
 //
 //	go test ./netns-tests -run '^$' -bench Release -benchtime 1x
 func BenchmarkRelease(b *testing.B) {
 	needLab(b)
 	testenv.NeedRoot(b)
+	for _, count := range []int{1000, 100_000} {
+		b.Run(strconv.Itoa(count), func(b *testing.B) { benchmarkRelease(b, count) })
+	}
+}
+
+func benchmarkRelease(b *testing.B, count int) {
 	s := newWaitingSite(b, waitingConf{primary: true, cluster: " release_clients off\n"}, onRaft)
 	s.nft("gw", fmt.Sprintf(dropsInvalid, ""))
 	s.begin()
-	s.openMany()
+	s.openMany(count)
 	off := s.cpuShare("d1")
 	s.conf.cluster = releaseOn
 	s.push()
@@ -52,24 +58,29 @@ func BenchmarkRelease(b *testing.B) {
 	b.ReportMetric(100*off, "%cpu-off")
 	b.ReportMetric(100*on, "%cpu-on")
 	b.ReportMetric(0, "ns/op")
-	s.comesToPrint(time.Minute, "d2", "events", "reset 100000 connections")
+	s.eventually(time.Minute, "all are confirmed", func() string {
+		time.Sleep(100 * time.Millisecond)
+		n := s.releasedMetric("d2")
+		return either(n == count, "", strconv.Itoa(n))
+	})
+	b.ReportMetric(time.Since(arrived).Seconds(), "s-to-confirm")
 }
 
 // openMany connects to a listener that accepts nothing, so that only the clients need file descriptors. Those are kept
 // in the queue of a socket pair, which needs none either.
-func (s *waitingSite) openMany() {
+func (s *waitingSite) openMany(count int) {
 	const perAddress, perMessage = 20_000, 250
-	s.check(s.lab.Host("d1").Sysctl("net.core.somaxconn", strconv.Itoa(2*manyWaiting)))
+	s.check(s.lab.Host("d1").Sysctl("net.core.somaxconn", strconv.Itoa(2*count)))
 	s.check(s.lab.Host("d1").Do(func() error {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		s.Cleanup(func() { _ = unix.Close(fd) })
-		return errors.Join(err, unix.Bind(fd, &unix.SockaddrInet4{Port: manyPort}), unix.Listen(fd, 2*manyWaiting))
+		return errors.Join(err, unix.Bind(fd, &unix.SockaddrInet4{Port: manyPort}), unix.Listen(fd, 2*count))
 	}))
 	shelf, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	s.check(err)
 	s.Cleanup(func() { _, _ = unix.Close(shelf[0]), unix.Close(shelf[1]) })
 	s.check(unix.SetsockoptInt(shelf[0], unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, 1<<20))
-	for n := 0; n < manyWaiting; n += perMessage {
+	for n := 0; n < count; n += perMessage {
 		from := netip.AddrFrom4([4]byte{203, 0, 113, byte(20 + n/perAddress)})
 		if n%perAddress == 0 {
 			s.ip("client", fmt.Sprintf("address add %v/24 dev eth0", from))
@@ -94,7 +105,7 @@ func (s *waitingSite) openMany() {
 	}
 	s.eventually(10*time.Second, "all clients connect", func() string {
 		n := s.established("client")
-		return either(n == manyWaiting && s.established("d1") >= n, "", strconv.Itoa(n))
+		return either(n == count && s.established("d1") >= n, "", strconv.Itoa(n))
 	})
 }
 
