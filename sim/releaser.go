@@ -23,8 +23,9 @@ type releaser struct {
 	site      stranded.Site
 	wake      sched.Alarm
 	standings stranded.Standings
+	changes   int // of standings
 	present   stranded.Present
-	claims    []stranded.Claim // since the last Seek
+	claims    []stranded.Claim // of the present phase of a Seek
 	stopping  bool
 }
 
@@ -70,7 +71,8 @@ func (r *releaser) look() {
 	}
 	if !maps.Equal(standings, r.standings) {
 		r.standings = standings
-		r.post(0, standings)
+		r.changes++ // they come from another process, so they can arrive before or after the addresses
+		r.later(time.Duration(r.changes%3)*time.Millisecond, func() { r.step(r.standings) })
 	}
 	if !maps.Equal(present, r.present) {
 		r.present = present
@@ -119,7 +121,7 @@ func (r *releaser) shutdown() {
 
 func (r *releaser) claimed(a netip.Addr, mac wire.MAC) {
 	if r != nil && r.claims != nil {
-		r.claims = append(r.claims, stranded.Claim{VIP: a, MAC: stranded.MAC(mac)})
+		r.claims = append(r.claims, stranded.Claim{Addr: a, MAC: stranded.MAC(mac)})
 	}
 }
 
@@ -146,7 +148,10 @@ func (r *releaser) act(a stranded.Action) {
 		}
 		r.post(scanTime, result)
 	case stranded.Seek:
-		r.seek(a)
+		r.claims = []stranded.Claim{}
+		r.seekHops(a, 0)
+	case stranded.Locate:
+		r.locate(a)
 	case stranded.Tickle:
 		r.tickle(a)
 	case stranded.Reset:
@@ -158,22 +163,71 @@ func (r *releaser) act(a stranded.Action) {
 	}
 }
 
-func (r *releaser) seek(a stranded.Seek) {
+func (r *releaser) locate(a stranded.Locate) {
+	hosts := stranded.Located{}
+	for _, name := range a.Interfaces {
+		if n := r.nicNamed(name); n != nil {
+			hosts[name] = stranded.Host{Addr: n.Base.Addr(), MAC: n.MAC[:]}
+		}
+	}
+	r.post(0, hosts)
+}
+
+func (r *releaser) nicNamed(name string) *kernel.NIC {
+	if segment, is := r.d.k.SegmentOf(name); is {
+		return r.d.k.NICs()[segment]
+	}
+	return nil
+}
+
+const (
+	probeEvery = stranded.SeekWait / stranded.SeekProbes
+	// hopLook is how often the first phase of a Seek looks for its end.
+	hopLook = 10 * time.Millisecond
+)
+
+func (r *releaser) probe(n *kernel.NIC, a netip.Addr) {
+	if n != nil {
+		r.d.w.watchWaiters()
+		r.d.proc.sought = r.d.w.Now()
+		r.d.k.Probe(n, a)
+	}
+}
+
+// seekHops is the first phase of a Seek, which has lasted for some time.
+func (r *releaser) seekHops(a stranded.Seek, lasted time.Duration) {
+	var reached []stranded.Route
+	for _, route := range a.Routes {
+		n, hop := r.d.k.NextHop(route.Client)
+		if slices.ContainsFunc(r.claims, func(c stranded.Claim) bool { return c.Addr == hop }) {
+			reached = append(reached, route)
+		} else if lasted%probeEvery == 0 && lasted < stranded.SeekWait {
+			r.probe(n, hop)
+		}
+	}
+	if len(reached) < len(a.Routes) && lasted < stranded.SeekWait {
+		r.later(hopLook, func() { r.seekHops(a, lasted+hopLook) })
+		return
+	}
+	r.seekDirectors(a, reached)
+}
+
+func (r *releaser) seekDirectors(a stranded.Seek, reached []stranded.Route) {
 	r.claims = []stranded.Claim{}
 	for k := range stranded.SeekProbes {
-		r.later(time.Duration(k)*stranded.SeekWait/stranded.SeekProbes, func() {
+		r.later(time.Duration(k)*probeEvery, func() {
 			for _, vip := range a.VIPs {
-				if n := r.nicWith(vip); n != nil {
-					r.d.proc.sought = r.d.w.Now()
-					r.d.k.Probe(n, vip)
-				}
+				r.probe(r.nicWith(vip), vip)
+			}
+			for _, h := range a.Hosts {
+				r.probe(r.nicNamed(h.Interface), h.Addr)
 			}
 		})
 	}
 	r.later(stranded.SeekWait, func() {
 		claims := r.claims
 		r.claims = nil
-		r.step(stranded.Sought{VIPs: a.VIPs, Claims: claims})
+		r.step(stranded.Sought{Reached: reached, VIPs: a.VIPs, Hosts: a.Hosts, Claims: claims})
 	})
 }
 

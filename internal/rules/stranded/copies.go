@@ -48,12 +48,24 @@ func (m *Machine) anyLive(a netip.Addr, is func(role) bool) bool {
 	})
 }
 
-// anyUnreached reports whether the director that serves a VIP has failed to reach some of its former clients.
-func (m *Machine) anyUnreached(a netip.Addr) bool {
-	return slices.ContainsFunc(m.copies, func(c *listCopy) bool {
-		e := c.entry(a)
-		return e != nil && c.live(m.now) && e.Unreached
-	})
+// anyUnreached reports whether a successor has failed to reach some of a VIP's former clients, and no other
+// one has served the VIP for long enough since. The VIP may return to this host, which must then release
+// them.
+func (m *Machine) anyUnreached(a netip.Addr) bool { return m.now < m.byAddr[a].keepUntil }
+
+func (m *Machine) noteUnreached(v *vip) {
+	var isServed, isUnreached bool
+	for c, e := range m.entriesOf(v) {
+		if c.live(m.now) {
+			isServed, isUnreached = isServed || e.Role == serves, isUnreached || e.Unreached
+		}
+	}
+	switch {
+	case v.unrivalled:
+		v.keepUntil = 0
+	case isUnreached || !isServed && m.now < v.keepUntil:
+		v.keepUntil = m.now + keepList
+	}
 }
 
 func (m *Machine) copyOf(member string, life uint64) *listCopy {
@@ -78,17 +90,17 @@ func (m *Machine) hearNotice(ev Heard) {
 		c = &listCopy{member: ev.Member, life: n.Life}
 		m.copies = append(m.copies, c)
 	}
-	spared := slices.DeleteFunc(slices.Clone(m.vips), func(v *vip) bool { return !m.spares(c, v) })
+	for k := range n.VIPs {
+		if was := c.entry(n.VIPs[k].VIP); was != nil {
+			n.VIPs[k].offered = was.offered
+		}
+	}
 	c.heard, c.entries = m.now, n.VIPs
 	for p := range pageCount {
 		if n.sum(p) == 0 {
 			c.book.setPage(c.life, uint8(p), nil)
 		}
 		c.missing[p] = n.sum(p) != c.book.sums[p]
-	}
-	if slices.ContainsFunc(spared, func(v *vip) bool { return !m.spares(c, v) }) {
-		m.judgeRivals()
-		m.offerCopy(c)
 	}
 	m.askForPages(c)
 }
@@ -123,7 +135,10 @@ func (m *Machine) hearPages(ev Heard) {
 	if !valid || c == nil {
 		return
 	}
-	m.judgeRivals() // the notice before these pages may have changed that
+	m.judgeOwnership() // the director may have fallen silent since the last step
+	for k := range c.entries {
+		c.entries[k].awaited = false
+	}
 	progress := false
 	for _, p := range pages {
 		progress = progress || c.missing[p.number]
@@ -136,12 +151,33 @@ func (m *Machine) hearPages(ev Heard) {
 	}
 }
 
+// noteNeeds records which lists of a VIP are still needed.
+func (m *Machine) noteNeeds(v *vip) {
+	served := v.unrivalled || m.anyLive(v.Addr, func(r role) bool { return r == serves })
+	if !served || v.isAlone(m.now) {
+		v.lastUnserved = m.now
+	}
+	finished := len(m.release.tallies) == 0 && len(v.awaited) == 0 && !v.unreached
+	if v.unrivalled && finished {
+		v.owed = nil
+	}
+	for c, e := range m.entriesOf(v) {
+		if !v.unrivalled || c.live(m.now) {
+			continue
+		}
+		if m.verdictOn(c, e, v) == spare {
+			e.sparedAt = m.now
+		} else if finished {
+			e.handled = true
+		}
+	}
+}
+
 // forgetSilent drops what silent directors have said about VIPs that no longer need it.
 func (m *Machine) forgetSilent() {
 	for _, v := range m.vips {
-		if !v.unrivalled && !m.anyLive(v.Addr, func(r role) bool { return r == serves }) {
-			v.lastUnserved = m.now
-		}
+		m.noteUnreached(v)
+		m.noteNeeds(v)
 	}
 	m.copies = slices.DeleteFunc(m.copies, func(c *listCopy) bool {
 		if c.live(m.now) {
@@ -150,7 +186,10 @@ func (m *Machine) forgetSilent() {
 		before := len(c.entries)
 		c.entries = slices.DeleteFunc(c.entries, func(e entry) bool {
 			v := m.byAddr[e.VIP]
-			return v == nil || !e.Lists && !e.Role.hasVIP() || m.now-max(v.lastUnserved, c.heard) > forgetAfter
+			if v == nil || !e.Lists && !e.Role.hasVIP() {
+				return true
+			}
+			return m.now-max(v.lastUnserved, c.heard, e.sparedAt) > forgetAfter
 		})
 		if len(c.entries) < before {
 			c.dropUnlisted()

@@ -10,8 +10,9 @@
 //	notice.go    every director publishes its role for each VIP, and a checksum for each page of its list
 //	copies.go    the others fetch the pages that differ, and keep them when the director falls silent
 //	orphans.go   they hand the list of a rebooted owner back to it
-//	rivals.go    the new owner makes sure that no other director still has the VIP
-//	offer.go     it picks the clients that it may release
+//	rivals.go    the new owner decides whose clients it may release
+//	inquiry.go   it asks the segment for silent directors (host.go), and for the way to their clients
+//	offer.go     it hands those clients over to the release
 //	release.go   it tickles them, and counts the results
 //
 // The lists travel on the members' streams and stay in memory. They need neither quorum nor a store, and an external

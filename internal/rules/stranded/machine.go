@@ -32,6 +32,7 @@ type Machine struct {
 	copies    []*listCopy
 	heardAt   map[string]time.Duration // by member
 	seeking   bool
+	delayed   []*tally // see delayReports
 	release   release
 }
 
@@ -88,6 +89,8 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 		m.own.count(ev)
 	case Scanned:
 		m.scanned(ev)
+	case Located:
+		m.located(ev)
 	case Sought:
 		m.sought(ev)
 	case Answers:
@@ -107,6 +110,7 @@ func (m *Machine) advance() {
 	if isBeat {
 		m.beatAt = m.now + beat
 		m.readCounters()
+		m.locate()
 		m.forgetSilent()
 	}
 	m.judgeRivals()
@@ -193,7 +197,7 @@ func (m *Machine) hear(ev Heard) {
 func (m *Machine) publish(always bool) {
 	var entries []entry
 	for _, v := range m.vips {
-		e := entry{VIP: v.Addr, Role: v.role(), Lists: v.lists(), Excess: v.unlisted}
+		e := entry{VIP: v.Addr, Role: v.role(), Lists: v.lists(), Excess: v.unlisted, Host: v.host}
 		e.Unreached = v.unrivalled && v.unreached
 		if e.Role.hasVIP() || e.Lists {
 			e.MAC = v.mac[:]

@@ -125,7 +125,7 @@ func (b *bench) act(d *director, a Action) {
 		}
 		b.post(d, result)
 	case Seek:
-		b.post(d, Sought{VIPs: a.VIPs})
+		b.post(d, Sought{Reached: a.Routes, VIPs: a.VIPs, Hosts: a.Hosts})
 	case Tickle:
 		d.packets += len(a.Narrow) + len(a.Broad)*(1+BroadACKs)
 		b.post(d, b.tickle(d, a))

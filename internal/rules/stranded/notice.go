@@ -4,8 +4,10 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // The messages between directors. Releases up to 0.10.0 ignore their topics.
@@ -41,7 +43,12 @@ type notice struct {
 	Life uint64  `json:"life"`
 	VIPs []entry `json:"vips,omitempty"`
 	Sums []byte  `json:"sums,omitempty"` // of the pages, four bytes each; missing if all are empty
+	// Hosts are listed once, because most VIPs share theirs.
+	Hosts []Host `json:"hosts,omitempty"`
 }
+
+// maxHosts keeps a notice with MaxVIPs entries within the size of one message.
+const maxHosts = 24
 
 // entry is a notice's part about one VIP.
 type entry struct {
@@ -52,9 +59,14 @@ type entry struct {
 	Excess int        `json:"excess,omitempty"`
 	// Unreached says that some clients of the former owners have not answered this one.
 	Unreached bool `json:"unreached,omitempty"`
+	// HostNumber counts the notice's Hosts from 1. Older releases have none.
+	HostNumber int  `json:"host,omitempty"`
+	Host       Host `json:"-"`
 
-	handled bool // this host has begun to release the connections, or has adopted them
-	absent  bool // the silent director has not answered for the VIP
+	offered  bool          // its verdict is releaseAll, and the release has its clients
+	handled  bool          // this host has released the connections, or has adopted them
+	sparedAt time.Duration // when this host last left the clients of the silent director alone
+	finding
 }
 
 // maxExcess keeps sums of a peer's counts from overflowing.
@@ -62,6 +74,13 @@ const maxExcess = 1 << 24
 
 func encodeNotice(life uint64, vips []entry, b *book) []byte {
 	n := notice{Life: life, VIPs: vips}
+	for k, e := range vips {
+		at := slices.IndexFunc(n.Hosts, e.Host.equals)
+		if at < 0 && e.Host.Addr.IsValid() && len(n.Hosts) < maxHosts {
+			at, n.Hosts = len(n.Hosts), append(n.Hosts, e.Host)
+		}
+		vips[k].HostNumber = at + 1
+	}
 	if b.sums != [pageCount]uint32{} {
 		for _, sum := range b.sums {
 			n.Sums = binary.BigEndian.AppendUint32(n.Sums, sum)
@@ -77,6 +96,9 @@ func decodeNotice(data []byte) (n notice, valid bool) {
 	}
 	for k := range n.VIPs {
 		n.VIPs[k].Excess = min(max(n.VIPs[k].Excess, 0), maxExcess)
+		if number := n.VIPs[k].HostNumber; number > 0 && number <= len(n.Hosts) {
+			n.VIPs[k].Host = n.Hosts[number-1]
+		}
 	}
 	return n, len(n.Sums) == 0 || len(n.Sums) == 4*pageCount
 }

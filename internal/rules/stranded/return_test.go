@@ -95,3 +95,39 @@ func TestRestartedOwnerReleasesLostClients(t *testing.T) {
 		}
 	}
 }
+
+// The successor has reached no client, and the VIP has no owner for a while before it returns.
+func TestClosedConnectionsOutlastVacancy(t *testing.T) {
+	b := newBench(t, 1, testSite)
+	b.connect(b.d1, testConns(vip4, 0, 3))
+	b.run(time.Second)
+	b.d2.unrouted = true
+	b.become(b.d1, Away)
+	b.become(b.d2, Serving)
+	b.run(time.Minute)
+	b.become(b.d2, Away)
+	b.run(time.Hour)
+	b.become(b.d1, Serving)
+	if b.run(3 * time.Second); len(b.open) > 0 {
+		t.Errorf("%d clients still wait", len(b.open))
+	}
+}
+
+// Neither the successor nor the returned owner reaches the clients. The next owner does.
+func TestClosedConnectionsPassOn(t *testing.T) {
+	b := newBench(t, 1, testSite)
+	b.connect(b.d1, testConns(vip4, 0, 3))
+	b.run(time.Second)
+	b.d1.unrouted, b.d2.unrouted = true, true
+	for _, move := range [][2]*director{{b.d1, b.d2}, {b.d2, b.d1}} {
+		b.become(move[0], Standby)
+		b.become(move[1], Serving)
+		b.run(time.Minute)
+	}
+	b.d2.unrouted = false
+	b.become(b.d1, Standby)
+	b.become(b.d2, Serving)
+	if b.run(3 * time.Second); len(b.open) > 0 {
+		t.Errorf("%d clients still wait", len(b.open))
+	}
+}

@@ -2,134 +2,164 @@ package stranded
 
 import (
 	"bytes"
+	"iter"
 	"math"
-	"net/netip"
 	"slices"
 	"time"
 )
 
 // A tickle draws the client's answer to this host, which resets it. So no client is tickled while another director
-// may still serve it. A director that says that it has the VIP is believed. One that had the VIP and has fallen silent
-// may only be cut off from this host, so the segment is asked for it.
+// may still serve it. This file decides that, in isHolder and in verdictOn.
+//
+// A director that is heard is believed. One that has fallen silent may only be cut off from this host, or
+// this host from the network. So the segment is asked for it: see inquiry.go.
 
-const (
-	// SeekWait is how long the driver listens for claims. Meanwhile it sends SeekProbes for each VIP, because the
-	// cause of a split brain may be packet loss.
-	SeekWait, SeekProbes = 210 * time.Millisecond, 3
-	// While a rival answers, the pause between two questions grows. Switches limit the rate of ARP.
-	firstSeekPause, longestSeekPause = time.Second, 4 * time.Second
-
-	never = time.Duration(math.MaxInt64)
-)
+const never = time.Duration(math.MaxInt64)
 
 // rivalry is what this host knows about other owners of a VIP.
 type rivalry struct {
-	unrivalled        bool // this host serves the VIP, and no other director has it
-	seekAt, seekPause time.Duration
-	lastUnserved      time.Duration // when last no director was known to serve the VIP
+	unrivalled   bool          // this host serves the VIP, and no other director has it
+	lastUnserved time.Duration // when last no director was known to serve the VIP
+	owed         []Conn        // were lost when this tenure began, and may not be released yet
+	keepUntil    time.Duration // see anyUnreached
+	host         Host          // this director's
+	inquiry
 }
 
-// staysPrimary reports whether a director with a role still claims to be the primary, although it lacks the VIP. One
-// of two primaries is stale, and the election does not know which. So the VIP may soon return.
-func (v *vip) staysPrimary(r role) bool { return v.byDefault && r == standby }
+// presence is what the segment has said about a silent director. A higher value protects more.
+type presence uint8
 
-// spares reports whether the connections of a copy are left alone for that reason. A later life of the same director
-// speaks for it, because a restart ends no connection.
-func (m *Machine) spares(of *listCopy, v *vip) bool {
-	return slices.ContainsFunc(m.copies, func(c *listCopy) bool {
-		e, speaks := c.entry(v.Addr), c == of || c.member == of.member && c.live(m.now)
-		return speaks && e != nil && !e.absent && v.staysPrimary(e.Role)
-	})
-}
+const (
+	unasked   presence = iota
+	absent             // it has not answered
+	maybeUp            // it was a primary, and its host is not known to be down
+	claimsVIP          // it answers for the VIP
+)
 
-// holders returns the copies whose director may have a VIP. Until this host has won, that includes a silent one with
-// connections, because the VIP may have returned to it since its last notice.
-func (m *Machine) holders(v *vip) (list []*listCopy) {
+// verdict says what a director that serves a VIP does with the clients of a copy.
+type verdict uint8
+
+const (
+	spare verdict = iota + 1
+	releaseAll
+	// releaseReached releases a client once its next hop has answered, and the director has afterwards not.
+	releaseReached
+)
+
+// staysPrimary reports whether a director with a role still claims to be the primary. One of two primaries is
+// stale, and the election does not know which. So the VIP may soon return to a director that has lost it.
+func (v *vip) staysPrimary(r role) bool { return v.byDefault && r != away }
+
+// lastWord returns what the director of a copy has last said about a VIP, and whether that is its present
+// word. Its latest life speaks for the earlier ones, because a restart ends no connection.
+func (m *Machine) lastWord(of *listCopy, v *vip) (word entry, heard bool) {
+	latest := of
 	for _, c := range m.copies {
-		e := c.entry(v.Addr)
-		if e == nil || e.absent {
-			continue
-		}
-		if mayHaveReturned := e.Lists && !c.live(m.now) && !v.unrivalled; e.Role.hasVIP() || mayHaveReturned {
-			list = append(list, c)
+		if c.member == of.member && c.heard > latest.heard {
+			latest = c
 		}
 	}
-	return list
+	if e := latest.entry(v.Addr); e != nil {
+		word = *e
+	}
+	return word, latest.live(m.now)
 }
 
-// seekTime returns when to ask the segment for a VIP: once all other holders are silent.
-func (m *Machine) seekTime(v *vip) time.Duration {
-	if m.seeking || v.unrivalled || v.standing != Serving || !v.present {
-		return never
+// verdictOn judges a copy whose entry for a VIP is e.
+func (m *Machine) verdictOn(c *listCopy, e *entry, v *vip) verdict {
+	word, heard := m.lastWord(c, v)
+	switch {
+	case !v.unrivalled, heard && v.staysPrimary(word.Role):
+		return spare
+	case heard:
+		return releaseAll
+	case e.presence == absent:
+		return releaseReached
 	}
-	at := v.seekAt
-	for _, c := range m.holders(v) {
-		at = max(at, c.heard+silentAfter)
-	}
-	return at
+	return spare
 }
 
-func (m *Machine) nextSeek() time.Duration {
-	next := never
-	for _, v := range m.vips {
-		next = min(next, m.seekTime(v))
+// isHolder reports whether the director of a copy may have a VIP. Until this host has won, that includes a
+// silent one with connections, because the VIP may have returned to it since its last notice.
+func (m *Machine) isHolder(c *listCopy, e *entry, v *vip) bool {
+	if e.presence != unasked {
+		return e.presence == claimsVIP
 	}
-	return next
+	mayHaveReturned := e.Lists && !c.live(m.now) && !v.unrivalled
+	return e.Role.hasVIP() || mayHaveReturned
 }
 
+// presenceOf interprets a Seek that has asked for a silent director. Only that director's own MAC addresses
+// count, because some networks answer ARP for every address.
+func (m *Machine) presenceOf(c *listCopy, e *entry, v *vip, ev Sought) presence {
+	word, heard := m.lastWord(c, v)
+	var forVIP, forHost bool
+	for _, k := range ev.Claims {
+		isOwn := func(mac []byte) bool { return bytes.Equal(mac, k.MAC[:]) }
+		if slices.ContainsFunc([][]byte{e.MAC, word.MAC, word.Host.MAC}, isOwn) {
+			forVIP, forHost = forVIP || k.Addr == v.Addr, forHost || k.Addr == word.Host.Addr
+		}
+	}
+	switch {
+	case forVIP:
+		return claimsVIP
+	case heard || !v.staysPrimary(word.Role):
+		return absent
+	case forHost || !word.Host.Addr.IsValid(): // older releases do not name their host
+		return maybeUp
+	case slices.Contains(ev.Hosts, Neighbour{v.Interface, word.Host.Addr}):
+		return absent
+	case word.Role.hasVIP(): // the host is on another network, so only the loss of its VIP speaks against it
+		return absent
+	}
+	return maybeUp
+}
+
+// entriesOf yields the copies that mention a VIP.
+func (m *Machine) entriesOf(v *vip) iter.Seq2[*listCopy, *entry] {
+	return func(yield func(*listCopy, *entry) bool) {
+		for _, c := range m.copies {
+			if e := c.entry(v.Addr); e != nil && !yield(c, e) {
+				return
+			}
+		}
+	}
+}
+
+func (v *vip) isServing() bool { return v.standing == Serving && v.present }
+
+// judgeRivals brings all decisions up to date.
 func (m *Machine) judgeRivals() {
-	var doubtful []netip.Addr
+	m.judgeOwnership()
+	m.startSeek()
+	m.delayReports()
+}
+
+// judgeOwnership finds the VIPs that this host serves alone, and offers the clients that need no Seek.
+func (m *Machine) judgeOwnership() {
 	var won []*vip
 	for _, v := range m.vips {
-		serving := v.standing == Serving && v.present
-		unrivalled := serving && len(m.holders(v)) == 0
-		if unrivalled && !v.unrivalled {
+		m.passOnOwed(v)
+		unrivalled := v.isServing()
+		for c, e := range m.entriesOf(v) {
+			if !v.isServing() { // the VIP may return to a silent director before this host's next tenure
+				e.finding = finding{}
+			}
+			unrivalled = unrivalled && !m.isHolder(c, e, v)
+		}
+		switch {
+		case unrivalled && !v.unrivalled:
 			won = append(won, v)
+		case !v.isServing():
+			v.inquiry = inquiry{}
+		case v.unrivalled && !unrivalled:
+			m.dropAwaited(v)
 		}
 		m.changed = m.changed || unrivalled != v.unrivalled
-		if v.unrivalled = unrivalled; unrivalled || !serving {
-			v.seekAt, v.seekPause = 0, 0
-		}
-		if !serving {
-			m.forgetAbsences(v)
-		}
-		if m.seekTime(v) <= m.now {
-			doubtful = append(doubtful, v.Addr)
-		}
+		v.unrivalled = unrivalled
 	}
 	if len(won) > 0 {
-		m.offerAll(won)
+		m.beginTenure(won)
 	}
-	if len(doubtful) > 0 {
-		m.seeking = true
-		m.emit(Seek{doubtful})
-	}
-}
-
-// forgetAbsences makes this host ask again in its next tenure. The VIP may return to a silent director until then.
-func (m *Machine) forgetAbsences(v *vip) {
-	for _, c := range m.copies {
-		if e := c.entry(v.Addr); e != nil {
-			e.absent = false
-		}
-	}
-}
-
-// sought takes the VIP from each silent director that has not answered for it. Only that director's own MAC address
-// counts, because some networks answer ARP for every address.
-func (m *Machine) sought(ev Sought) {
-	m.seeking = false
-	for _, a := range ev.VIPs {
-		v := m.byAddr[a]
-		if v == nil {
-			continue
-		}
-		v.seekPause = min(max(2*v.seekPause, firstSeekPause), longestSeekPause)
-		v.seekAt = m.now + v.seekPause
-		for _, c := range m.holders(v) {
-			e := c.entry(a)
-			answers := slices.ContainsFunc(ev.Claims, func(k Claim) bool { return k.VIP == a && bytes.Equal(k.MAC[:], e.MAC) })
-			e.absent = !answers && !c.live(m.now)
-		}
-	}
+	m.offerHeard()
 }

@@ -23,6 +23,8 @@ type Site struct {
 type VIP struct {
 	Addr     netip.Addr
 	Instance string
+	// Interface is that of the instance.
+	Interface string
 	// byDefault says that no line asks for the release. It then needs proof that the former owner is no primary.
 	byDefault bool
 	balanced  []uint16 // the TCP ports of LVS; 0 stands for all
@@ -46,7 +48,8 @@ func SiteOf(c *config.Config) (s Site) {
 			case len(s.VIPs) == MaxVIPs:
 				s.Omitted++
 			default:
-				s.VIPs = append(s.VIPs, VIP{a, in.Name, !c.Cluster.ReleasesClients(in.Name, false), balancedPorts(c, a)})
+				byDefault := !c.Cluster.ReleasesClients(in.Name, false)
+				s.VIPs = append(s.VIPs, VIP{a, in.Name, in.Interface.V, byDefault, balancedPorts(c, a)})
 			}
 			seen[a] = true
 		}

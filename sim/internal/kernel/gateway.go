@@ -18,6 +18,12 @@ func (k *Kernel) nextHop(dst netip.Addr) netip.Addr {
 	return dst
 }
 
+// NextHop returns the neighbour through which a destination is reached, and its NIC or nil.
+func (k *Kernel) NextHop(dst netip.Addr) (*NIC, netip.Addr) {
+	hop := k.nextHop(dst)
+	return k.route(hop), hop
+}
+
 // SetForwarding makes the host a router on the first segment. lookup returns the next hop, or nil. Its ports
 // are empty unless the packet is TCP.
 func (k *Kernel) SetForwarding(lookup func(src, dst netip.Addr, ports []byte) *Kernel) {

@@ -54,6 +54,8 @@ type Releaser struct {
 type settings struct {
 	site   stranded.Site
 	shared []string // see conntable.Targets
+
+	virtual virtualAddrs
 }
 
 // watched is an event of a watcher that the next configuration replaces.
@@ -84,7 +86,7 @@ func (r *Releaser) Configure(site stranded.Site, c *config.Config) {
 	if r == nil {
 		return
 	}
-	s := settings{site: site}
+	s := settings{site: site, virtual: virtualAddrsOf(c)}
 	for _, in := range c.Instances {
 		s.shared = append(s.shared, in.Interface.V)
 		for _, a := range in.Addresses() {
@@ -220,7 +222,9 @@ func (r *Releaser) act(a stranded.Action) {
 	case stranded.Scan:
 		go func() { r.post(r.scan(a, &targets)) }()
 	case stranded.Seek:
-		go func() { r.post(seek(a.VIPs)) }()
+		go func(virtual virtualAddrs) { r.post(seek(a, virtual)) }(r.virtual)
+	case stranded.Locate:
+		go func(virtual virtualAddrs) { r.post(locate(a, virtual)) }(r.virtual)
 	case stranded.Tickle:
 		r.host.Busy()
 		r.remarks.failed(sending, r.wire.tickle(r.site.Addrs(), a))

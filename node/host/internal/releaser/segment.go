@@ -3,16 +3,10 @@ package releaser
 import (
 	"net/netip"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/vishvananda/netlink"
 
 	"quorate/internal/rules/stranded"
-	"quorate/node"
-	"quorate/node/host/frame"
-	"quorate/node/host/internal/neigh"
 	"quorate/node/host/rtnetlink"
 )
 
@@ -70,62 +64,4 @@ func presentOf(vips []netip.Addr) stranded.Present {
 		present[a] = macOf(links[a])
 	}
 	return present
-}
-
-// seek performs stranded.Seek. A link without Ethernet yields no claim.
-func seek(vips []netip.Addr) stranded.Sought {
-	var (
-		mu       sync.Mutex
-		claims   []stranded.Claim
-		sender   neigh.Sender
-		targets  []neigh.Target
-		wanted   atomic.Pointer[map[netip.Addr]bool]
-		monitors = map[int]*frame.Monitor{}
-		set      = map[netip.Addr]bool{}
-	)
-	for _, a := range vips {
-		set[a] = true
-	}
-	wanted.Store(&set)
-	hear := func(ev any) {
-		if c, is := ev.(node.Claimed); is {
-			mu.Lock()
-			defer mu.Unlock()
-			claims = append(claims, stranded.Claim{VIP: c.Addr, MAC: c.MAC})
-		}
-	}
-	for a, link := range linksOf(vips) {
-		if link.Type() == "macvlan" { // the former owner has the same virtual MAC address
-			if parent, err := netlink.LinkByIndex(link.Attrs().ParentIndex); err == nil {
-				link = parent
-			}
-		}
-		name, index, mac := link.Attrs().Name, link.Attrs().Index, macOf(link)
-		if mac == (stranded.MAC{}) {
-			continue
-		}
-		if monitors[index] == nil {
-			m, err := frame.OpenMonitor(name, index, mac, &wanted, hear)
-			if err != nil {
-				continue
-			}
-			monitors[index] = m
-		}
-		targets = append(targets, neigh.Target{Key: neigh.Address{Dev: name, Addr: a}, Index: index, MAC: mac})
-	}
-	for range stranded.SeekProbes {
-		for _, t := range targets {
-			_ = sender.Probe(t)
-		}
-		time.Sleep(stranded.SeekWait / stranded.SeekProbes)
-	}
-	go func() { // closing a packet socket takes an RCU grace period
-		sender.Close()
-		for _, m := range monitors {
-			_ = m.Close()
-		}
-	}()
-	mu.Lock()
-	defer mu.Unlock()
-	return stranded.Sought{VIPs: vips, Claims: slices.Clone(claims)}
 }
