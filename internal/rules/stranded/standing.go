@@ -12,7 +12,7 @@ type Standing string
 // Values of Standing.
 const (
 	Away     Standing = ""
-	Standby  Standing = "standby"  // BACKUP
+	Standby  Standing = "standby"  // BACKUP, or INIT: its scripts have no result yet
 	Arriving Standing = "arriving" // MASTER, but clients may not reach this host yet
 	Serving  Standing = "serving"
 )
@@ -26,7 +26,7 @@ const arrivalLimit = 30 * time.Second
 // VIP's announcement or a notify script is still outstanding.
 func StandingOf(state vrrp.State, lasted time.Duration, unfinished bool) Standing {
 	switch {
-	case state == vrrp.Backup:
+	case state == vrrp.Backup || state == vrrp.Init:
 		return Standby
 	case state != vrrp.Master:
 		return Away

@@ -61,7 +61,8 @@ func releaseWithoutCluster(c *config.Config) node.Condition {
 // readStandings runs after a step has queued its announcements and scripts.
 func (w *worker) readStandings() {
 	s, now := &w.standings, map[string]*tenancy{}
-	states := map[string]vrrp.State{vrrp.Master.String(): vrrp.Master, vrrp.Backup.String(): vrrp.Backup}
+	states := map[string]vrrp.State{vrrp.Master.String(): vrrp.Master, vrrp.Backup.String(): vrrp.Backup,
+		vrrp.Init.String(): vrrp.Init}
 	for _, d := range w.machine.Details() {
 		t := &tenancy{state: states[d.Status.State], since: d.Changed, subjects: []string{
 			node.Notify{Kind: "INSTANCE", Name: d.Config.Name}.Subject(), node.Notify{Kind: "GROUP", Name: d.Group}.Subject()}}
