@@ -41,6 +41,7 @@ type daemon struct {
 	ran           bool        // a process was started once
 	resumeOnThaw  bool        // the process continues when the host pause ends
 	releasers     uint64      // started so far
+	hasStopped    bool        // its last releaser has told the others of a shutdown
 	stores, lives uint64      // store and connection sync members started so far
 	knew          int         // checker workers that inherited failed checks
 

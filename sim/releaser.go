@@ -46,7 +46,7 @@ func (d *daemon) configureRelease(c *config.Config) {
 		return
 	}
 	if d.releaser() == nil {
-		d.releasers++
+		d.releasers, d.hasStopped = d.releasers+1, false
 		life := uint64(slices.Index(d.w.members, d)+1)<<32 | d.releasers
 		d.proc.releaser = &releaser{d: d, m: stranded.New(life)}
 		d.k.ServeLocally()
@@ -114,7 +114,7 @@ func (r *releaser) post(delay time.Duration, ev stranded.Event) {
 
 func (r *releaser) shutdown() {
 	if r != nil {
-		r.stopping = true
+		r.stopping, r.d.hasStopped = true, true
 		r.step(stranded.Shutdown{})
 	}
 }

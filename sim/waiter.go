@@ -10,7 +10,7 @@ import (
 )
 
 // waiter is a client's connection to a VIP with release_clients. It sends nothing, and reconnects after an error. It
-// also has the facts for invariant S11.
+// also has the facts for invariants S11 and L4.
 type waiter struct {
 	h    *Host
 	vip  netip.Addr
@@ -21,6 +21,7 @@ type waiter struct {
 	doubted   time.Duration
 	succeeded bool
 	holders   map[*daemon]time.Duration // since when each other director has the VIP
+	witness
 }
 
 const (
@@ -50,6 +51,7 @@ func (c *waiter) tick() {
 	c.conn = c.h.k.Dial(kernel.Dialer{Remote: netip.AddrPortFrom(c.vip, kernel.LocalPort), Timeout: Patience, Stream: c,
 		Done: func(r kernel.Result) {
 			if c.server != nil {
+				c.judgeEnd()
 				c.h.w.note(c.h.Name, EventClient, "the idle connection to "+c.server.Name+" has ended: "+r.Detail)
 				c.server = nil
 			}
@@ -60,7 +62,7 @@ func (c *waiter) tick() {
 func (c *waiter) Connected() {
 	for _, d := range c.h.w.members {
 		if slices.Contains(d.k.Sockets(), c.conn.Ends()) {
-			c.server = d
+			c.server, c.witness = d, newWitness(c.h.w.Now())
 		}
 	}
 	c.look()
@@ -94,6 +96,9 @@ func (c *waiter) look() {
 	if !evident {
 		c.doubted = w.Now()
 	}
+	if s != nil {
+		c.observe()
+	}
 }
 
 // answersARP reports whether one director certainly gets the other's answer to a probe.
@@ -117,15 +122,21 @@ func (w *World) waiterOf(s kernel.Socket) *waiter {
 
 // judgeTickle checks S11 for a director that is about to draw a connection to itself.
 func (w *World) judgeTickle(by *daemon, s kernel.Socket) {
-	if c := w.waiterOf(s); c != nil && c.server != by && c.doubted < c.holders[by] &&
-		slices.Contains(c.server.k.Sockets(), s) {
+	c := w.waiterOf(s)
+	if c == nil {
+		return
+	}
+	if c.tickler != by || c.ticklerSince != c.holders[by] {
+		c.tickler, c.ticklerSince, c.firstTickle = by, c.holders[by], w.Now()
+	}
+	if c.server != by && c.doubted < c.holders[by] && slices.Contains(c.server.k.Sockets(), s) {
 		w.check.NeedlessRelease(by.Name, c.vip, c.server.Name)
 	}
 }
 
 // judgeClose checks S11 for a director that is about to close its own connection.
 func (w *World) judgeClose(by *daemon, s kernel.Socket) {
-	if c := w.waiterOf(s); c != nil && !c.succeeded {
+	if c := w.waiterOf(s); c != nil && (!c.succeeded || w.Now()-c.primarySince > newsTime) {
 		w.check.NeedlessRelease(by.Name, c.vip, by.Name)
 	}
 }

@@ -8,7 +8,11 @@ import (
 )
 
 // waiting generates a scenario in which an idle client meets moves and split brains of a VIP with release_clients.
+// Most seeds go to returning instead.
 func waiting(seed uint64) string {
+	if wire.NewStream(seed, "waiting/kind").Below(4) > 0 {
+		return returning(seed)
+	}
 	g := &generator{writer: writer{dice: wire.NewStream(seed, "waiting/scenario")}, nodes: []string{"d1", "d2", "d3"},
 		state: []nodeState{nodeRuns, nodeRuns, nodeRuns}}
 	fmt.Fprintf(&g.b, "# Random scenario (seed %d). Checks that only stranded clients are released.\n", seed)

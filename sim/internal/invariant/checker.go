@@ -24,6 +24,7 @@ type Checker struct {
 	conns  connState
 
 	violations [returned + 1]int // by the number of the invariant
+	waits      int               // violations of L4
 	apart      int               // times that two hosts held a VIP without hearing each other
 }
 
@@ -62,6 +63,13 @@ func (j *Checker) NeedlessFailover(instance, from string) {
 // NeedlessRelease reports a violation of S11.
 func (j *Checker) NeedlessRelease(by string, vip netip.Addr, owner string) {
 	j.violate(spared, "%s has ended a connection to %v that %s could still serve", by, vip, owner)
+}
+
+// StillWaits reports a violation of L4.
+func (j *Checker) StillWaits(client string, vip netip.Addr, server string) {
+	j.waits++
+	j.world.Note("", journal.Violation, fmt.Sprintf(
+		"L4 VIOLATED: %s still waits on a connection to %v that %s no longer serves", client, vip, server))
 }
 
 // OwnerCoverage counts the split brains so far.
@@ -116,6 +124,9 @@ func (j *Checker) Check(withS1, withLiveness bool, lastElection time.Duration) (
 	}
 	if withLiveness {
 		j.checkLiveness(&r)
+	}
+	if withLiveness && j.waits > 0 {
+		r.add(fmt.Sprintf("L4 waiting clients: VIOLATED %d times", j.waits), false)
 	}
 	if j.store.members == nil {
 		return r, true

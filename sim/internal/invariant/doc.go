@@ -10,7 +10,7 @@
 //	S8, L3       BGP routes           routes.go
 //	S9           one server each      conns.go
 //	S10          automatic failover   sim/healer.go
-//	S11          released clients     sim/waiter.go
+//	S11, L4      waiting clients      sim/waiter.go, sim/waiter_checks.go
 //	S12          returning members    returns.go
 //
 // The checks cannot change the world. They see it through [kernel.View] and the interfaces in view.go,
@@ -52,7 +52,10 @@
 //     with the same real servers and weights have the same mh hash table.
 //   - S10: No automatic failover takes a VIP from an owner that has served every TCP client for 12 s.
 //   - S11: release_clients ends no connection of a working owner that the releasing director can reach by ARP.
-//     A running director closes its connections only after another one has had the VIP.
+//     A running director closes its connections only after another one has had the VIP. A director that
+//     could not reach the client, or could also reach the owner, ends none either, however late its tickles
+//     arrive. A primary counts as an owner without the VIP, and without a running daemon, if its check passes
+//     and the releasing director has had 2 s to hear that.
 //   - S12: A member with nopreempt takes no VIP from one that serves, after it has reached no host for 6 s. Nor
 //     does it become a second owner after a start or a fault, if it can ask and ping the first.
 //   - L1: Each VIP configured on a reachable director has exactly one owner, and the clients' ARP and ND
@@ -68,6 +71,12 @@
 //     real servers or cluster quorum. The route may be missing for 0.3 s, or for 3.3 s if a director has
 //     failed, restarted or changed its IPVS table. If the last active director loses its session, these
 //     limits count from when BFD or the hold timer detects the loss.
+//   - L4: 10 s after the cluster has settled, each idle connection to a VIP with release_clients either leads
+//     to a socket of the owner, or has ended at the client. Settled means that all directors with power work
+//     and are linked without loss, that one has the VIP and no other is a primary, and that the client
+//     reaches it. This is checked throughout the run. L4 does not apply if the owner cannot know the
+//     connection, because the lists are only in memory. Nor does it if the owner had tickled the client for
+//     38 s before that.
 //
 // # When a connection can change its server
 //
