@@ -176,6 +176,7 @@ func (m *Machine) noteNeeds(v *vip) {
 // forgetSilent drops what silent directors have said about VIPs that no longer need it.
 func (m *Machine) forgetSilent() {
 	for _, v := range m.vips {
+		m.pruneAwaited(v)
 		m.noteUnreached(v)
 		m.noteNeeds(v)
 	}

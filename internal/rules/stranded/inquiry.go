@@ -55,6 +55,16 @@ func (m *Machine) dropAwaited(v *vip) {
 	}
 }
 
+// pruneAwaited forgets the awaited clients once their directors are heard again, or their lists are gone.
+func (m *Machine) pruneAwaited(v *vip) {
+	for _, e := range m.entriesOf(v) {
+		if e.awaited {
+			return
+		}
+	}
+	m.dropAwaited(v)
+}
+
 // isDoubtful reports whether a copy's director must be sought when it is silent.
 func (m *Machine) isDoubtful(c *listCopy, e *entry, v *vip) bool {
 	_, heard := m.lastWord(c, v)

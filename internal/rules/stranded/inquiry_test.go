@@ -169,6 +169,15 @@ func TestOnlyReachedClientsAreReleased(t *testing.T) {
 	}
 }
 
+func TestUnreachedClientsAreForgotten(t *testing.T) {
+	s := afterSilence(testSite, serves, Host{}, func(s *segment) { s.reaches = noClient })
+	s.run(aloneLimit + 2*forgetAfter)
+	seeks := s.seeks
+	if s.run(time.Minute); s.seeks > seeks || len(s.copies)+len(s.vips[0].awaited) > 0 {
+		t.Error("it still has the clients' addresses, or asks for them")
+	}
+}
+
 // Tickles that get no answer are repeated. That ends when the former owner answers again, whether the release
 // has begun before or after it fell silent.
 func TestReturningOwnerStopsRetries(t *testing.T) {
