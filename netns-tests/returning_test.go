@@ -62,6 +62,7 @@ func TestReturningDirector(t *testing.T) {
 		s, conns := boots(t, noPreempt)
 		s.keeps("d2", "d1", conns, func() { s.drops() })
 		s.comesToPrint(15*time.Second, "d1", "status", "HEALTHY")
+		s.comesToPrint(5*time.Second, "d2", "why", "no host answered d1")
 	})
 	t.Run("late-multicast", func(t *testing.T) {
 		s, conns := boots(t, noPreempt)
@@ -90,6 +91,8 @@ func TestReturningDirector(t *testing.T) {
 		s.block("d1", "d2")
 		s.arrives("d1")
 		time.Sleep(isolatedAfter)
+		s.block("d2") // the port of d1 opens first
+		time.Sleep(3 * time.Second)
 		s.keeps("d2", "d1", conns, func() { s.drops() })
 	})
 }

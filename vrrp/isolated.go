@@ -28,8 +28,8 @@ func (i *Instance) defers() bool { return i.Advertised() < i.prio }
 // yieldOnReturn steps down for a MASTER that may have served meanwhile. Priority 0 makes that one announce the VIPs.
 func (i *Instance) yieldOnReturn(master netip.Addr) {
 	i.sendStop()
-	i.stepDown(master, ReasonIsolated, fmt.Sprintf("this director had reached no other host, and left the VIPs to %v "+
-		"when the network returned", master))
+	i.stepDown(master, ReasonIsolated,
+		fmt.Sprintf("no host had answered this director, so it left the VIPs to %v", master))
 }
 
 // breakTie lets the true priorities decide between two isolated MASTERs. The other one gets the low priority once more,

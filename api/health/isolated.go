@@ -19,7 +19,7 @@ func (s *Status) mergeShut(reports []Report) {
 		return
 	}
 	var owns []string
-	v, nor := Degraded, ""
+	v, nor, reachesNobody := Degraded, "", false
 	for _, r := range reports {
 		if r.Member.Name == s.From && r.Status != nil && r.Status.Electing() {
 			for _, in := range r.Status.Instances {
@@ -27,6 +27,8 @@ func (s *Status) mergeShut(reports []Report) {
 					owns = append(owns, in.Name)
 				}
 			}
+			reachesNobody = slices.ContainsFunc(r.Status.Conditions,
+				func(c node.Condition) bool { return c.Kind == node.EventVRRPIsolated })
 			if c := r.Status.Counts; c.Here.Dead+c.Anywhere.Dead > 0 &&
 				c.Here.Dead+c.Anywhere.Dead == c.Here.Services+c.Anywhere.Services {
 				v, nor = Critical, ", and neither does any real server"
@@ -38,6 +40,10 @@ func (s *Status) mergeShut(reports []Report) {
 			fmt.Sprintf("%s. %s probably has a network or firewall fault, so clients may not reach the "+
 				"VIPs of %s",
 				fault, s.From, strings.Join(owns, ", ")), s.ownRemedy(reports))
+	} else if len(owns) > 0 && reachesNobody {
+		s.note(v, problem.Isolated, s.From, fmt.Sprintf("%s: no other member answers, and no host on the network of %s. "+
+			"Either they are all down, or the switch port of %[1]s is blocked", s.From, strings.Join(owns, ", ")),
+			"check the VLAN and the spanning tree state of the switch port of "+s.From)
 	} else if len(owns) > 0 {
 		s.note(v, problem.Isolated, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either they are "+
 			"all down, or the firewall on %s drops all incoming traffic. If the firewall is the cause, "+

@@ -284,6 +284,14 @@ func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 	return c, "adverts from " + old + " stopped: " + p.whyMissing(old)
 }
 
+// reachedNobody reports whether a director has found that no host answers it, around the takeover t.
+func (p *past) reachedNobody(director string, t node.Entry) bool {
+	return slices.ContainsFunc(p.whole, func(e node.Entry) bool {
+		begins := e.Event == node.EventVRRPIsolated && e.To != "over"
+		return begins && e.Node == director && e.Instance == t.Instance && e.Time.Sub(t.Time).Abs() < noticeSpan
+	})
+}
+
 // losingPackets names those of some directors that had an open finding of packet loss at an instant.
 func (p *past) losingPackets(at time.Time, directors ...string) string {
 	return strings.Join(slices.DeleteFunc(directors, func(name string) bool {

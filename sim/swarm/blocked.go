@@ -20,20 +20,34 @@ func blockedPorts(seed uint64) string {
 	g := blocked{generator: &generator{writer: writer{dice: wire.NewStream(seed, "returning/scenario")}}}
 	g.nodes = []string{"d1", "d2", "d3"}[:2+g.below(2)]
 	fmt.Fprintf(&g.b, "# Random scenario (seed %d). Checks that a director that returns does no harm.\n", seed)
-	g.say("world nodes=(%s) client=c1 seed=%d%s", strings.Join(g.nodes, ","), seed, []string{"", " shuffle"}[g.below(2)])
 	const ranked = "@d1 priority 150\n    @d2 priority 100\n    @d3 priority 50\n    "
+	world := fmt.Sprintf("world nodes=(%s) client=c1 seed=%d%s", strings.Join(g.nodes, ","), seed,
+		[]string{"", " shuffle"}[g.below(2)])
+	if g.below(6) == 0 {
+		g.balancer(world, ranked)
+		return g.b.String()
+	}
+	g.say("%s", world)
 	kind := g.below(6)
 	g.preempts = kind == 0
 	election := []string{ranked + "preempt_delay 20", "priority 100", ranked + "nopreempt"}[min(kind, 2)]
-	g.say("push\nvrrp_script service {\n    script \"/bin/true\"\n}\n"+
-		"vrrp_instance VI_1 {\n    interface eth0\n    version 3\n    advert_int %s\n    virtual_router_id 51\n    %s\n%s"+
-		"    virtual_ipaddress {\n        10.0.0.100\n    }\n    track_script {\n        service\n    }\n}",
-		[]string{"0.5", "1", "1"}[g.below(3)], election, []string{"", "    lower_prio_no_advert true\n"}[g.below(4)/3])
+	election += fmt.Sprintf("\n    advert_int %s%s", []string{"0.5", "1", "1"}[g.below(3)],
+		[]string{"", "\n    lower_prio_no_advert true"}[g.below(4)/3])
+	more, leased := "", len(g.nodes) == 3 && g.below(4) == 0
+	if leased {
+		more = "cluster {\n    takeover quorum\n}"
+	} else if g.below(4) == 0 {
+		more = instance(2, election) + "vrrp_sync_group G {\n    group {\n        VI_1\n        VI_2\n    }\n}"
+	}
+	g.say("push\n%s%s%s", serviceScript, instance(1, election), more)
 	g.run(6 * time.Second)
 	g.say("load c1 10.0.0.100 every=100ms")
 	g.run(8 * time.Second)
 	kinds := []func(){g.bootBlocked, g.plugBlocked, g.cutOff, g.cutOff, g.switchReboots, g.withoutMulticast, g.deafOwner,
 		g.brieflyCutOff, g.lossyReturn}
+	if leased { // the other faults can cost the quorum
+		kinds = kinds[:3]
+	}
 	for range 1 + g.below(4) {
 		kinds[g.below(len(kinds))]()
 		g.say("recover")
@@ -41,6 +55,37 @@ func blockedPorts(seed uint64) string {
 	}
 	g.say("check")
 	return g.b.String()
+}
+
+const serviceScript = "vrrp_script service {\n    script \"/bin/true\"\n}\n"
+
+func instance(n int, election string) string {
+	return fmt.Sprintf("vrrp_instance VI_%d {\n    interface eth0\n    version 3\n    virtual_router_id 5%[1]d\n    %s\n"+
+		"    virtual_ipaddress {\n        10.0.0.%d\n    }\n    track_script {\n        service\n    }\n}\n",
+		n, election, 99+n)
+}
+
+// balancer checks that the best director syncs the connections before it takes the VIP back.
+func (g blocked) balancer(world, election string) {
+	g.say("%s real=(rs1)", world)
+	g.say("push\n%s%svirtual_server 10.0.0.100 80 {\n    protocol TCP\n    lb_kind DR\n"+
+		"    real_server 10.0.0.221 80 {\n    }\n}", serviceScript, instance(1, election))
+	g.run(g.between(6*time.Second, 7*time.Second))
+	block := g.between(12*time.Second, 30*time.Second)
+	if steps := [][]string{nil, {"crash d1", "start d1"}, {"nic d1 down", "nic d1 up"}}[g.below(3)]; steps != nil {
+		g.say("%s", steps[0])
+		g.run(5 * time.Second)
+		g.say("stp %v", block)
+		g.say("%s", steps[1])
+	} else {
+		g.say("port-pause d1 %v", block)
+	}
+	g.run(6 * time.Second)
+	g.say("load c1 10.0.0.100:80 keep every=200ms")
+	g.run(block + 20*time.Second)
+	g.say("expect owner=d1")
+	g.say("expect connections lost=0")
+	g.say("check")
 }
 
 func (g blocked) between(least, most time.Duration) time.Duration {
@@ -63,7 +108,7 @@ func (g blocked) opens(node string, in time.Duration) {
 	g.run(5 * time.Second)
 	g.say("expect event=vrrp.master count=0")
 	g.say("expect client=c1 outage<=100ms")
-	g.say("expect owners=1")
+	g.say("expect owners=1 vip=10.0.0.100")
 	g.say("expect event=vrrp.backup node=%s reason=higher-priority count=0", node)
 }
 
@@ -84,6 +129,12 @@ func (g blocked) plugBlocked() { g.behindSTP("nic %s down", "nic %s up") }
 func (g blocked) cutOff() {
 	node, block := g.some(), g.between(8*time.Second, 30*time.Second)
 	g.say("port-pause %s %v", node, block)
+	if g.below(3) == 0 { // the new workers must remember the isolation
+		before := g.between(300*time.Millisecond, 2*time.Second)
+		g.run(block - before)
+		g.say("upgrade %s", node)
+		block = before
+	}
 	g.opens(node, block)
 }
 
@@ -91,7 +142,7 @@ func (g blocked) cutOff() {
 func (g blocked) brieflyCutOff() {
 	g.say("port-pause %s %v", g.some(), g.between(time.Second, 8*time.Second))
 	g.run(15 * time.Second)
-	g.say("expect owners=1")
+	g.say("expect owners=1 vip=10.0.0.100")
 }
 
 func (g blocked) lossyReturn() {
@@ -100,14 +151,17 @@ func (g blocked) lossyReturn() {
 	g.run(25 * time.Second)
 }
 
-// switchReboots blocks all ports, and opens them within a moment.
+// switchReboots blocks all ports, and opens them within a few seconds. The owner keeps the VIP.
 func (g blocked) switchReboots() {
-	block := g.between(10*time.Second, 20*time.Second)
+	block, spread := g.between(10*time.Second, 20*time.Second), []time.Duration{time.Second / 4, 6 * time.Second}[g.below(2)]
 	for _, node := range g.nodes {
-		g.say("port-pause %s %v", node, block+g.between(0, 300*time.Millisecond))
+		g.say("port-pause %s %v", node, block+g.between(0, spread))
 	}
-	g.run(block + 3*time.Second)
-	g.say("expect owners=1")
+	g.run(block + spread + 3*time.Second)
+	g.say("expect owners=1 vip=10.0.0.100")
+	if !g.preempts {
+		g.say("expect event=vrrp.backup node=@10.0.0.100 count=0")
+	}
 }
 
 // withoutMulticast has a director boot or leave FAULT while the switch drops all adverts.
@@ -130,5 +184,7 @@ func (g blocked) withoutMulticast() {
 func (g blocked) deafOwner() {
 	g.say("cut *>@10.0.0.100 proto=arp")
 	g.run(g.between(5*time.Second, 40*time.Second))
-	g.say("expect event=vrrp.master count=0")
+	if !g.preempts {
+		g.say("expect event=vrrp.master count=0")
+	}
 }

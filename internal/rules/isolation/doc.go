@@ -6,10 +6,11 @@
 //
 // The [Monitor] asks one neighbour at a time, by ARP or neighbour discovery, which firewalls let pass:
 //
-//	            Check              no answer            an answer
-//	Connected --------> Doubted --------------> Silent -----------> Returning
-//	    ^                  | an answer                                  | no director answers, or returnLimit
-//	    +------------------+--------------------------------------------+
+//	Connected   no request is open
+//	Doubted     after Check; an answer leads back, and several missed ones to Silent
+//	Silent      an answer leads to Returning, or to Meeting if it is a director's
+//	Returning   waits for the other directors, whose ports may open later
+//	Meeting     waits for their adverts, and then leads to Connected
 //
 // Package policy decides what a state means for an instance.
 package isolation

@@ -12,9 +12,11 @@ const (
 	askEvery, askSilentEvery = 200 * time.Millisecond, 500 * time.Millisecond
 	// silentAfter unanswered requests in a row fit between an overdue advert and the takeover, with default timers.
 	silentAfter = 7
-	// Each other director is asked returnTries times after the first answer.
-	returnTries = 3
-	// returnLimit is how long another owner's adverts may lag behind ARP. A switch has to learn the multicast groups.
+	// A silence of up to briefSilence may only mean that no neighbour was known until the first clients came. Each other
+	// director is then asked returnTries times, and no longer waited for.
+	briefSilence, returnTries = 5 * time.Second, 3
+	// returnLimit is how much later another director's port may open. Its adverts may lag as long behind its ARP replies,
+	// because a switch has to learn the multicast groups.
 	returnLimit = 10 * time.Second
 )
 
@@ -26,7 +28,8 @@ const (
 	Connected State = iota
 	Doubted         // the last request has had no answer so far
 	Silent          // no host answers
-	Returning       // hosts answer again, but another owner may not have been heard yet
+	Returning       // hosts answer again, but no other director does
+	Meeting         // another director answers, but its adverts may not arrive yet
 )
 
 // Ask is a request to one neighbour. The driver reports an answer, and also a request that it could not send.
@@ -53,8 +56,7 @@ type link struct {
 	since     time.Duration // the first unanswered request
 	asked     time.Duration // the latest request
 	requests  int           // in this state
-	returned  time.Duration
-	met       bool // a director has answered since then
+	entered   time.Duration // Returning or Meeting
 }
 
 func (m *Monitor) link(name string) *link {
@@ -119,16 +121,24 @@ func (m *Monitor) Heard(now time.Duration, name string) {
 }
 
 func (m *Monitor) reached(now time.Duration, l *link, director bool) {
-	switch l.state {
-	case Doubted:
+	switch {
+	case l.state == Doubted:
 		m.set(l, Connected)
-	case Silent:
+	case l.state == Connected, l.state == Meeting:
+	case director || len(l.directors) == 0: // directors behind a router cannot be asked
+		m.set(l, Meeting)
+		l.entered = now
+	case l.state == Silent:
 		m.set(l, Returning)
-		l.returned, l.met = now, director || len(l.directors) == 0 // directors behind a router cannot be asked
-	case Returning:
-		l.met = l.met || director
-	case Connected:
+		l.entered = now
 	}
+}
+
+// Resume continues the silence that a previous worker has found on an interface. It follows Check.
+func (m *Monitor) Resume(now time.Duration, name string) {
+	l := m.link(name)
+	m.set(l, Silent)
+	l.since = now - briefSilence
 }
 
 // State returns the state of an interface. Unless that is Connected, since is when it stopped answering.
@@ -155,7 +165,7 @@ func (m *Monitor) Deadline() (time.Duration, bool) {
 	return m.asked + askSilentEvery, true
 }
 
-func (l *link) urgent() bool { return l.state == Doubted || l.state == Returning && !l.met }
+func (l *link) urgent() bool { return l.state == Doubted || l.state == Returning }
 
 // Next lets time pass, and returns the request that is due, if any.
 func (m *Monitor) Next(now time.Duration) (a Ask, due bool) {
@@ -182,11 +192,11 @@ func (m *Monitor) Next(now time.Duration) (a Ask, due bool) {
 func (l *link) precedes(o *link) bool { return l.asked < o.asked }
 
 func (m *Monitor) expire(now time.Duration, l *link) {
-	alone := !l.met && l.requests >= returnTries*len(l.directors)
+	alone := l.entered-l.since < briefSilence && l.requests >= returnTries*len(l.directors)
 	switch {
 	case l.state == Doubted && l.requests >= silentAfter:
 		m.set(l, Silent)
-	case l.state == Returning && (alone || now-l.returned >= returnLimit):
+	case l.state == Returning && alone, l.state >= Returning && now-l.entered >= returnLimit:
 		m.set(l, Connected)
 	}
 }
@@ -195,7 +205,7 @@ func (m *Monitor) expire(now time.Duration, l *link) {
 func (l *link) request() Ask {
 	n := l.requests - 1
 	likely := l.directors
-	if l.state == Returning && len(likely) > 0 {
+	if l.state >= Returning && len(likely) > 0 {
 		return Ask{Interface: l.name, Addr: likely[n%len(likely)]}
 	}
 	if l.witness.IsValid() {

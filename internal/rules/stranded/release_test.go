@@ -23,7 +23,7 @@ func TestReleaseRestsOnEvidence(t *testing.T) {
 		conns := append(testConns(vip4, 0, clients/2), testConns(vip6, 0, clients/2)...)
 		for _, c := range conns {
 			p := b.pathOf(c)
-			p.masquerades, p.strict, p.forgets = coin(), coin(), coin() && coin()
+			p.masquerades, p.strict, p.forgets = coin(), coin(), b.rnd.IntN(4) == 0
 			p.dropsSYNACK = !p.strict && coin()
 		}
 		b.connect(b.d1, conns)

@@ -227,6 +227,9 @@ func (i *instance) evaluate(e *Elector) {
 		inherited := len(i.host.state.Held()) > 0
 		i.started = true
 		i.updateMembers(e)
+		if adopt && i.start.owned != nil && i.start.owned.Isolated > 0 {
+			i.resumeIsolation(e, i.start.owned.Isolated)
+		}
 		i.react(e, nil)
 		start.Faulty, start.Forbidden = len(i.faults) > 0, i.m.Limits().Forbid != ""
 		start.GroupMaster = i.group != nil && i.group.othersMaster(i)

@@ -146,7 +146,7 @@ func (i *instance) checkRoutinely(e *Elector) {
 	}
 	state, _ := n.monitor.State(i.cfg.Interface.V)
 	n.changed = n.changed || state == isolation.Silent
-	if state == isolation.Returning && i.isolated.is { // adverts may not pass yet, or never
+	if state == isolation.Meeting && i.isolated.is { // adverts may not pass yet, or never
 		i.peers.Announce(e.now)
 	}
 	if i.spareOthersClients(e); e.now < n.routineAt {
@@ -174,16 +174,24 @@ func (e *Elector) neighbourAnswered(ev event.Answered) {
 	n := &e.neighbours
 	was, _ := n.monitor.State(ev.Interface)
 	n.monitor.Answered(e.now, ev.Interface, ev.Addr)
+	state, _ := n.monitor.State(ev.Interface)
 	n.changed = n.changed || was != isolation.Doubted
 	for _, i := range e.instances {
 		switch {
 		case i.m.State() != vrrp.Master || i.cfg.Interface.V != ev.Interface:
 		case !i.isolated.is:
 			i.isolated.incumbent, i.isolated.settled = true, true
-		case was == isolation.Silent: // another owner answers an advert at once
+		case was != state: // another owner answers an advert at once
 			i.step(e, vrrp.Reassert{})
 		}
 	}
+}
+
+// resumeIsolation runs before an instance adopts the VIPs of a worker that advertised a low priority.
+func (i *instance) resumeIsolation(e *Elector, priority uint8) {
+	i.isolated.is, i.isolated.since, i.isolated.incumbent = true, e.now, priority == isolation.Incumbent
+	i.checkLink(e)
+	e.neighbours.monitor.Resume(e.now, i.cfg.Interface.V)
 }
 
 // updateIsolation follows each transition.
@@ -209,6 +217,15 @@ func (i *instance) metMaster(e *Elector) {
 		e.neighbours.changed = e.neighbours.changed || i.isolated.is
 	}
 	e.neighbours.monitor.Heard(e.now, i.cfg.Interface.V)
+}
+
+// expectReturn has a MASTER announce once more after another one has yielded with priority 0. Until that one has removed
+// the VIPs, its packets can undo the first announcement.
+func (i *instance) expectReturn(e *Elector, priority uint8) {
+	const removal = 250 * time.Millisecond
+	if i.m.State() == vrrp.Master && i.isolated.watched && priority == vrrp.PriorityStop {
+		i.second.announceAt = e.now + removal
+	}
 }
 
 // askNeighbours runs at the end of each step.
@@ -245,6 +262,7 @@ func (e *Elector) askNeighbours() {
 	for _, i := range changed {
 		i.react(e, nil)
 		i.spareOthersClients(e)
+		e.emit(event.Remember{})
 	}
 }
 
@@ -274,7 +292,7 @@ func (i *instance) reachesNobody(e *Elector) (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPIsolated, Subject: i.cfg.Name, Remark: true,
 		SinceAt: i.isolated.since,
-		Text: fmt.Sprintf("no host answers this director on %s. It holds the VIPs, but advertises priority %d, so that "+
-			"another owner keeps them when the network returns", i.cfg.Interface.V, i.m.Advertised()),
+		Text: fmt.Sprintf("no host answers this director on %s. It holds the VIPs, but advertises priority %d, and "+
+			"will yield to an owner that has served meanwhile", i.cfg.Interface.V, i.m.Advertised()),
 		Todo: "if other hosts on that network are up, check the switch port's VLAN and spanning tree state"}, true
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"quorate/internal/rules/isolation"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -36,8 +37,10 @@ func (i *instance) emitSuppression(e *Elector, a event.SuppressResets) {
 // clients of the true owner here for a moment. A new master does not suppress resets yet: its clients may be arriving.
 func (i *instance) spareOthersClients(e *Elector) {
 	const margin = 1500 * time.Millisecond
-	settled := i.m.State() == vrrp.Master && e.now-i.m.Since() >= 2*i.cfg.AdvertInt.V
-	if settled && i.m.Advertised() < i.m.Priority() && e.now-i.isolated.suppressed >= routineEvery {
+	state, _ := e.neighbours.monitor.State(i.cfg.Interface.V)
+	isNew := e.now-i.m.Since() < 2*i.cfg.AdvertInt.V && i.m.LastReason() != vrrp.ReasonStartup
+	mayHaveRival := i.m.State() == vrrp.Master && i.m.Advertised() < i.m.Priority() && state != isolation.Returning
+	if mayHaveRival && !isNew && e.now-i.isolated.suppressed >= routineEvery {
 		i.isolated.suppressed = e.now
 		i.emitSuppression(e, event.SuppressResets{For: i.cfg.AdvertInt.V + margin})
 	}

@@ -158,7 +158,7 @@ func (p *Instance) CancelAudit() { p.view.cancel(&p.open[Audit]) }
 
 // RequestLease sends a RequestLease query.
 func (p *Instance) RequestLease(now time.Duration) {
-	p.ask(now, RequestLease, event.PeerQuery{Owner: p.Source, Priority: p.router.Priority(), Lease: true})
+	p.ask(now, RequestLease, event.PeerQuery{Owner: p.Source, Priority: p.router.Advertised(), Lease: true})
 }
 
 // ReportYield tells the member that sends from survivor for how long this director was master.

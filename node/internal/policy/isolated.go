@@ -19,7 +19,7 @@ type Isolation struct {
 // ordinary rules may then keep it from preempting.
 func (in *Input) yieldsOnReturn() bool {
 	s, own := &in.Settings, &in.Contest.Own
-	if !s.KnowsAll || !s.AskPeers || s.Leased || s.Priority == vrrp.PriorityOwner {
+	if !s.KnowsAll || !s.AskPeers || s.Priority == vrrp.PriorityOwner {
 		return false
 	}
 	unfit := own.Ports.Len()+own.Services.Len() > 0 || in.Director.CrashLoop || s.KeptBy != ""

@@ -56,7 +56,7 @@ func (h *Host) returning(is func(*config.Instance) bool) *config.Instance {
 		return nil
 	}
 	in := c.Instances[at]
-	cooperates := c.Cluster.Asks(in.Name) && !c.Cluster.Leases(in.Name) && len(c.SyncGroups) == 0
+	cooperates := c.Cluster.Asks(in.Name) && len(c.SyncGroups) == 0
 	if !cooperates || in.Priority.V == vrrp.PriorityOwner || in.AdvertInt.V > time.Second {
 		return nil
 	}
