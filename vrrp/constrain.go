@@ -35,7 +35,7 @@ type Limits struct {
 	// the connections that it accepted. Otherwise priorities decide, as in keepalived.
 	YieldAfterStall bool
 	// Isolated, unless it is 0, is the priority that a MASTER advertises because it reaches no other host. It yields to
-	// any MASTER with a higher one. Between two with the same, the true priorities decide.
+	// any MASTER with a higher one. If another one advertises the same, it waits for a YieldTo.
 	Isolated uint8
 }
 

@@ -43,10 +43,6 @@ func (i *Instance) clearTimers() {
 	b.zeroFrom, b.lowerFrom, b.spared = netip.Addr{}, netip.Addr{}, netip.Addr{}
 	b.withdrew.clear()
 	i.active, i.pending.on = masterState{}, false
-	if i.tied {
-		i.tied = false
-		i.encodeAnew()
-	}
 	i.delivery.trialAt, i.delivery.trialOpen = timer{}, false
 }
 
@@ -273,9 +269,7 @@ func (i *Instance) masterReceives(src netip.Addr) {
 	case i.defers() && theirs > i.Advertised():
 		i.learn(src)
 		i.yieldOnReturn(src)
-	case i.defers() && theirs == i.Advertised():
-		i.breakTie()
-	case i.tied && theirs == i.limits.Isolated: // the other half of breakTie
+	case i.defers() && theirs == i.Advertised(): // the caller decides
 	case i.delivery.failure != "" && theirs != PriorityStop && (theirs > i.prio || i.senderAnnouncesNext()):
 		i.yieldUnheard(src, theirs)
 	case theirs == PriorityOwner && i.prio == PriorityOwner:

@@ -54,7 +54,6 @@ type Instance struct {
 
 	group      *SyncGroup // nil if it is in none
 	groupFault string     // another member is in FAULT
-	tied       bool       // see breakTie
 	refuted    bool       // a lower priority was answered with announcements in this Step
 
 	rx        received

@@ -27,7 +27,8 @@ var suspects = []struct {
 		down := e.Event == node.EventLinkDown || e.Event == node.EventLinkDelayed || e.Reason == "interface-down"
 		// The evidence of an automatic failover can be older than a minute, or not say where packets are lost.
 		gray := e.Event == node.EventPathFinding || e.Event == node.EventLinkLoss || e.Facts.Override == node.OverrideHealing
-		return down && !e.First || gray
+		blocked := e.Event == node.EventVRRPIsolated || e.Reason == "isolated"
+		return down && !e.First || gray || blocked
 	}},
 	{stall, func(e node.Entry) bool {
 		return e.Reason == "stall" || e.Event == node.EventWorkerDied || e.Event == node.EventVRRPLapse ||

@@ -154,13 +154,21 @@ func (g blocked) lossyReturn() {
 // switchReboots blocks all ports, and opens them within a few seconds. The owner keeps the VIP.
 func (g blocked) switchReboots() {
 	block, spread := g.between(10*time.Second, 20*time.Second), []time.Duration{time.Second / 4, 6 * time.Second}[g.below(2)]
+	node := g.some()
+	for _, exit := range []int{1, 0} { // the others hand the VIP to it
+		for _, other := range g.nodes {
+			if other != node {
+				g.say("script %s service exit=%d", other, exit)
+			}
+		}
+		g.run(7 * time.Second)
+	}
 	for _, node := range g.nodes {
 		g.say("port-pause %s %v", node, block+g.between(0, spread))
 	}
 	g.run(block + spread + 3*time.Second)
-	g.say("expect owners=1 vip=10.0.0.100")
 	if !g.preempts {
-		g.say("expect event=vrrp.backup node=@10.0.0.100 count=0")
+		g.say("expect owner=%s vip=10.0.0.100", node)
 	}
 }
 

@@ -67,8 +67,9 @@ func (i *instance) announceAgain(e *Elector) {
 	if i.second.announceAt == 0 || e.now < i.second.announceAt {
 		return
 	}
-	i.second.announceAt = 0
-	if i.m.State() == vrrp.Master && i.m.SendFailure() == "" && !i.peers.HearsRouter(e.now) {
+	unheard := i.second.afterReturn || !i.peers.HearsRouter(e.now)
+	i.second.announceAt, i.second.afterReturn = 0, false
+	if i.m.State() == vrrp.Master && i.m.SendFailure() == "" && unheard {
 		i.announce(e, i.all, min(1, i.cfg.GARPMasterRepeat.V))
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"quorate/internal/rules/isolation"
 	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
 	"quorate/node/internal/policy"
 	"quorate/vrrp"
 )
@@ -78,12 +79,7 @@ func (i *instance) truePriority(e *Elector, src netip.Addr, advertised uint8) ui
 	if advertised != isolation.Newcomer && advertised != isolation.Incumbent {
 		return advertised
 	}
-	name := e.peers.Members.Name(src)
-	at := slices.IndexFunc(e.peers.Members, func(n event.Neighbour) bool { return n.Name == name })
-	if at < 0 {
-		return advertised
-	}
-	configured := e.peers.Members[at].Stances[i.cfg.Name].Priority
+	configured := e.stanceOf(src, i.cfg.Name).Priority
 	lowest := int(configured)
 	for _, t := range i.own.tracks {
 		if lowest -= max(t.Weight, -t.Weight); t.Weight != 0 && t.Config().Kind == vrrp.TrackFile {
@@ -219,12 +215,36 @@ func (i *instance) metMaster(e *Elector) {
 	e.neighbours.monitor.Heard(e.now, i.cfg.Interface.V)
 }
 
-// expectReturn has a MASTER announce once more after another one has yielded with priority 0. Until that one has removed
+// breakTie follows an advert. Of two isolated masters with the same low priority, the one with the lower configured
+// priority yields. The other one keeps its low priority, because a third may have served.
+func (i *instance) breakTie(e *Elector, src netip.Addr, advertised uint8) {
+	if i.m.State() != vrrp.Master || advertised != i.m.Advertised() || advertised == i.m.Priority() {
+		return
+	}
+	first := i.movesWith()[0] // all members of a sync group must agree
+	theirs := e.stanceOf(src, first.cfg.Name).Priority
+	if cmp.Or(cmp.Compare(int(theirs), first.cfg.Priority.V), src.Compare(i.source)) > 0 {
+		i.react(e, peers.BetterMaster{Master: src, Priority: max(theirs, advertised+1)})
+	}
+}
+
+// stanceOf returns the stance of the member that sends from an address, or the zero value.
+func (e *Elector) stanceOf(src netip.Addr, instance string) (s isolation.Stance) {
+	for _, n := range e.peers.Members {
+		if peers.Sends(n, src) {
+			return n.Stances[instance]
+		}
+	}
+	return s
+}
+
+// expectReturn has a MASTER announce once more after the advert of an isolated one. Until that one has removed
 // the VIPs, its packets can undo the first announcement.
 func (i *instance) expectReturn(e *Elector, priority uint8) {
 	const removal = 250 * time.Millisecond
-	if i.m.State() == vrrp.Master && i.isolated.watched && priority == vrrp.PriorityStop {
-		i.second.announceAt = e.now + removal
+	isLow := priority != vrrp.PriorityStop && priority <= isolation.Incumbent
+	if i.m.State() == vrrp.Master && i.isolated.watched && isLow {
+		i.second.announceAt, i.second.afterReturn = e.now+removal, true
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"time"
 
-	"quorate/internal/rules/isolation"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -37,9 +36,8 @@ func (i *instance) emitSuppression(e *Elector, a event.SuppressResets) {
 // clients of the true owner here for a moment. A new master does not suppress resets yet: its clients may be arriving.
 func (i *instance) spareOthersClients(e *Elector) {
 	const margin = 1500 * time.Millisecond
-	state, _ := e.neighbours.monitor.State(i.cfg.Interface.V)
 	isNew := e.now-i.m.Since() < 2*i.cfg.AdvertInt.V && i.m.LastReason() != vrrp.ReasonStartup
-	mayHaveRival := i.m.State() == vrrp.Master && i.m.Advertised() < i.m.Priority() && state != isolation.Returning
+	mayHaveRival := i.m.State() == vrrp.Master && i.m.Advertised() < i.m.Priority()
 	if mayHaveRival && !isNew && e.now-i.isolated.suppressed >= routineEvery {
 		i.isolated.suppressed = e.now
 		i.emitSuppression(e, event.SuppressResets{For: i.cfg.AdvertInt.V + margin})

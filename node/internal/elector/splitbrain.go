@@ -229,6 +229,7 @@ type secondMaster struct {
 	answeredMember time.Duration // see answersClaim
 	finished       time.Duration // see notifySecondOwner
 	announceAt     time.Duration // see announceAgain; 0 if nothing is due
+	afterReturn    bool          // that is for expectReturn
 	missedTakeover time.Duration // the last takeover for which armAfterMissedTakeover has set that
 }
 
