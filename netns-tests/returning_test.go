@@ -15,6 +15,17 @@ const (
 	isolatedAfter = 6 * time.Second
 )
 
+// patientSite returns a pair with more lines in each instance. It adds them once d1 has the VIPs, because they would let
+// chance decide the first election.
+func patientSite(t *testing.T, instance string) *waitingSite {
+	s := queuedWaitingSite(t, waitingConf{}, onRaft)
+	s.begin()
+	s.conf.instance = instance
+	s.push()
+	s.comesToPrint(15*time.Second, "d2", "status", "generation 2 on 2/2")
+	return s
+}
+
 // block makes a director's switch port drop all frames. The link keeps its carrier, as under spanning tree.
 func (s *waitingSite) block(directors ...string) {
 	var matches []string
@@ -45,8 +56,7 @@ func TestReturningDirector(t *testing.T) {
 	t.Parallel()
 	// d1 has the higher priority, and boots while its port is blocked.
 	boots := func(t *testing.T, instance string) (*waitingSite, []net.Conn) {
-		s := queuedWaitingSite(t, waitingConf{instance: instance}, onRaft)
-		s.begin()
+		s := patientSite(t, instance)
 		s.powerOff("d1")
 		s.arrives("d2")
 		conns := s.wait(localPort, "d2")
@@ -71,8 +81,7 @@ func TestReturningDirector(t *testing.T) {
 		s.keeps("d2", "d1", conns, func() { s.drops() })
 	})
 	t.Run("cut-off-owner", func(t *testing.T) {
-		s := queuedWaitingSite(t, waitingConf{instance: " preempt_delay 12\n"}, onRaft)
-		s.begin()
+		s := patientSite(t, " preempt_delay 12\n")
 		s.block("d1")
 		s.arrives("d2")
 		conns := s.wait(localPort, "d2")
@@ -81,8 +90,7 @@ func TestReturningDirector(t *testing.T) {
 		s.arrives("d1") // the ordinary rules apply again
 	})
 	t.Run("switch-reboots", func(t *testing.T) {
-		s := queuedWaitingSite(t, waitingConf{instance: noPreempt}, onRaft)
-		s.begin()
+		s := patientSite(t, noPreempt)
 		s.stopDaemon("d1")
 		s.arrives("d2")
 		s.startDaemon("d1")
@@ -99,8 +107,7 @@ func TestReturningDirector(t *testing.T) {
 
 // A director that starts or leaves FAULT behind a switch without multicast asks the members for the owner.
 func TestNoSecondOwnerWithoutMulticast(t *testing.T) {
-	s := queuedWaitingSite(t, waitingConf{instance: noPreempt}, onRaft)
-	s.begin()
+	s := patientSite(t, noPreempt)
 	s.stopDaemon("d1")
 	s.arrives("d2")
 	conns := s.wait(localPort, "d2")
@@ -123,5 +130,27 @@ func TestNoSecondOwnerWithoutMulticast(t *testing.T) {
 		if out := s.tryCtl("d1", command).out; !strings.Contains(out, "unicast_peer") {
 			t.Errorf("%s does not mention unicast_peer:\n%s", command, out)
 		}
+	}
+}
+
+// After a member's silence, the owner sends segments to its own sockets. They must not make those hold the interface.
+func TestInterfaceGoesAfterReview(t *testing.T) {
+	s := queuedWaitingSite(t, waitingConf{cluster: releaseOn}, onRaft)
+	s.begin()
+	s.wait(localPort, "d1")
+	time.Sleep(knownAfter)
+	s.block("d2")
+	s.arrives("d2")
+	s.drops()
+	s.leaves("d2")
+	s.comesToPrint(15*time.Second, "d1", "status", "HEALTHY")
+	time.Sleep(2 * knownAfter)
+	deleted := make(chan error, 1)
+	go func() { deleted <- s.lab.Host("d1").Command(s.ctx, "ip", "link", "delete", "eth0").Run() }()
+	select {
+	case err := <-deleted:
+		s.check(err)
+	case <-time.After(5 * time.Second * patience):
+		t.Error("the interface cannot be deleted while the connections are open")
 	}
 }

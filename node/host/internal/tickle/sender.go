@@ -38,7 +38,10 @@ func NewSender() (*Sender, error) {
 	s.ip4, errs[0] = open(unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_RAW)
 	s.frames, errs[1] = open(unix.AF_PACKET, unix.SOCK_DGRAM, 0)
 	s.hops, errs[2] = newHops()
-	s.ip6, _ = open(unix.AF_INET6, unix.SOCK_RAW, unix.IPPROTO_RAW) // without IPv6 there are no such clients
+	// With IPPROTO_RAW, Linux makes a route for each IPv6 packet. A local socket that receives one keeps that route, and
+	// its interface cannot be deleted until the socket closes.
+	s.ip6, _ = open(unix.AF_INET6, unix.SOCK_RAW, unix.IPPROTO_TCP) // without IPv6 there are no such clients
+	_ = frame.Attach(s.ip6, []bpf.Instruction{bpf.RetConstant{}})
 	_ = unix.SetsockoptInt(s.ip6, unix.SOL_IPV6, unix.IPV6_FREEBIND, 1)
 	if err := errors.Join(errs[:]...); err != nil {
 		s.Close()
@@ -150,7 +153,8 @@ func (s *Sender) route(c stranded.Conn, packet []byte) error {
 	if vip.Is4() {
 		return nowait.SendIP(s.ip4, packet, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: vip.As4()}), to, 0, 0)
 	}
-	return nowait.SendIP(s.ip6, packet, unix.PktInfo6(&unix.Inet6Pktinfo{Addr: vip.As16()}), to, 0, 0)
+	segment := packet[rawtcp.IPv6Len:]
+	return nowait.SendIP(s.ip6, segment, unix.PktInfo6(&unix.Inet6Pktinfo{Addr: vip.As16()}), to, 0, 0)
 }
 
 // bypass reports whether the client's next hop is a known Ethernet host.
