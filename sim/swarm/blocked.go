@@ -102,6 +102,7 @@ func (g blocked) opens(node string, in time.Duration) {
 	}
 	g.say("mark")
 	g.run(4 * time.Second)
+	g.say("check safe")
 	g.say("expect client=c1 outage<=1.1s")
 	g.say("expect event=vrrp.master count=0")
 	g.say("heal")
@@ -183,7 +184,7 @@ func (g blocked) withoutMulticast() {
 	g.run(8 * time.Second)
 	g.say(steps[1], node)
 	g.run(10 * time.Second)
-	if !g.preempts {
+	if g.say("check safe"); !g.preempts {
 		g.say("expect event=vrrp.master count=0")
 	}
 }

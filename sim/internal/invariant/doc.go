@@ -56,8 +56,9 @@
 //     could not reach the client, or could also reach the owner, ends none either, however late its tickles
 //     arrive. A primary counts as an owner without the VIP, and without a running daemon, if its check passes
 //     and the releasing director has had 2 s to hear that.
-//   - S12: A member with nopreempt takes no VIP from one that serves, after it has reached no host for 6 s. Nor
-//     does it become a second owner after a start or a fault, if it can ask and ping the first.
+//   - S12: A member with nopreempt takes no VIP from one that serves, after it has reached no host for 6 s,
+//     unless the instance has notify scripts. Nor does it become
+//     a second owner after a start or a fault, if it can ask and ping the first.
 //   - L1: Each VIP configured on a reachable director has exactly one owner, and the clients' ARP and ND
 //     entries point to that owner. No director holds a VIP that is not in its configuration. If a majority
 //     of the members can reach each other, they have a leader, have applied the same log and run the active

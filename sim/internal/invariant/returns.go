@@ -64,8 +64,7 @@ func (h *Host) returning(is func(*config.Instance) bool) *config.Instance {
 }
 
 func passes(a, b *Host, segment int, c wire.Class) bool {
-	open := a.Reaches(b.View, segment, c) && b.Reaches(a.View, segment, c)
-	return open && a.On() && b.On() && !lossy(a, b, segment, c)
+	return a.Reaches(b.View, segment, c) && b.Reaches(a.View, segment, c) && !lossy(a, b, segment, c)
 }
 
 func (j *Checker) sampleElection(h *Host, iface string, p vrrp.Packet) {
@@ -108,30 +107,44 @@ func (j *Checker) sampleElection(h *Host, iface string, p vrrp.Packet) {
 // checkReturn follows each transition.
 func (j *Checker) checkReturn(h *Host, en node.Entry) {
 	named := func(i *config.Instance) bool { return i.Name == en.Instance }
-	own, now := h.returning(named), j.world.Now()
-	if own == nil {
-		return
-	}
-	outranked := en.Reason == vrrp.ReasonHigherPriority.String() || en.Reason == vrrp.ReasonHigherAddress.String()
-	fromNobody := en.Reason == vrrp.ReasonMasterDown.String() && !en.Facts.Peer.IsValid()
+	own := h.returning(named)
 	for _, o := range j.hosts {
-		other, theirs, ours := o.returning(named), o.elections[en.Instance], h.elections[en.Instance]
-		if o == h || other == nil || theirs == nil || o.Generation() != h.Generation() {
+		other := o.returning(named)
+		if own == nil || other == nil || o == h || o.Generation() != h.Generation() {
 			continue
 		}
-		recently := 2 * own.AdvertInt.V
-		served := ours != nil && ours.serving.lasted(now, recently)
-		if outranked && served && other.NoPreempt.V && o.sendsFrom(en.Facts.Peer) {
-			if theirs.alone.lasted(now, evidentAfter) && ours.serving.from <= theirs.alone.to-evidentAfter {
-				j.violate(returned, "%s has taken %s from %s after it had reached no host", o.Name(), own.Name, h.Name())
-			}
+		if other.NoPreempt.V && j.lostToReturned(h, o, own, en) {
+			j.violate(returned, "%s has taken %s from %s after it had reached no host", o.Name(), own.Name, h.Name())
 		}
-		confirmed := theirs.confirmable[h] != nil && theirs.confirmable[h].lasted(now, own.AdvertInt.V)
-		if fromNobody && confirmed && own.NoPreempt.V && o.IsMaster(own.Interface.V, uint8(own.VRID.V), own.Family.V == 6) {
+		if own.NoPreempt.V && j.ignoredOwner(h, o, own, en) {
 			j.violate(returned, "%s has become a second owner of %s, although %s confirms the first", h.Name(),
 				own.Name, o.Name())
 		}
 	}
+}
+
+// lostToReturned reports whether h, which has served for a while, has stepped down for a director that was isolated
+// meanwhile. With notify scripts, a cut changes no priority.
+func (j *Checker) lostToReturned(h, o *Host, in *config.Instance, en node.Entry) bool {
+	ours, theirs, now := h.elections[in.Name], o.elections[in.Name], j.world.Now()
+	outranked := en.Reason == vrrp.ReasonHigherPriority.String() || en.Reason == vrrp.ReasonHigherAddress.String()
+	if ours == nil || theirs == nil || !outranked || !o.sendsFrom(en.Facts.Peer) {
+		return false
+	}
+	scripted := in.NotifyBackup != nil || o.Config().NotifiesMaster(in)
+	served := ours.serving.lasted(now, 2*in.AdvertInt.V) && ours.serving.from <= theirs.alone.to-evidentAfter
+	return served && !scripted && theirs.alone.lasted(now, evidentAfter)
+}
+
+// ignoredOwner reports whether h has taken over without having heard a master, although it could ask o, which is one.
+func (j *Checker) ignoredOwner(h, o *Host, in *config.Instance, en node.Entry) bool {
+	theirs := o.elections[in.Name]
+	fromNobody := en.Reason == vrrp.ReasonMasterDown.String() && !en.Facts.Peer.IsValid()
+	if !fromNobody || theirs == nil || theirs.confirmable[h] == nil {
+		return false
+	}
+	return theirs.confirmable[h].lasted(j.world.Now(), in.AdvertInt.V) &&
+		o.IsMaster(in.Interface.V, uint8(in.VRID.V), in.Family.V == 6)
 }
 
 func (h *Host) sendsFrom(a netip.Addr) bool { return a.IsValid() && h.Local(a) }
