@@ -14,6 +14,8 @@ const (
 	// endsWithin is the time limit of L4. It covers the longest pauses between two probes and between two
 	// tickles.
 	endsWithin = 10 * time.Second
+	// sparedFor is how long a silent primary keeps its clients from a director that has the VIP.
+	sparedFor = 30 * time.Second
 	// triesFor is how long after its first tickle a director is sure to send another one.
 	triesFor = 38 * time.Second
 )
@@ -32,6 +34,8 @@ type witness struct {
 	// heard of it.
 	primarySince time.Duration
 	told         map[*daemon]bool
+	// heardAt is when each director last had a good link to the server.
+	heardAt map[*daemon]time.Duration
 	// tickler has sent the last tickle. It had the VIP since ticklerSince.
 	tickler      *daemon
 	ticklerSince time.Duration
@@ -39,12 +43,14 @@ type witness struct {
 	// settledOn is the only owner since settledAt; nil during a fault.
 	settledOn *daemon
 	settledAt time.Duration
+	hasSilent bool // a director with power is not linked to the owner
 	reported  bool
 }
 
 func newWitness(now time.Duration) witness {
 	return witness{excused: map[*daemon]time.Duration{}, linked: map[*releaser]time.Duration{},
-		knows: map[*releaser]bool{}, told: map[*daemon]bool{}, primarySince: now}
+		knows: map[*releaser]bool{}, told: map[*daemon]bool{}, primarySince: now,
+		heardAt: map[*daemon]time.Duration{}}
 }
 
 // isClear reports whether all frames of a class pass between two hosts on the VIP's segment.
@@ -107,13 +113,20 @@ func (c *waiter) observe() {
 	for _, d := range w.members {
 		c.observeLink(d)
 		isOwner := s.works() && s.releaser() != nil && s.k.Holds(c.vip)
-		isEvident := (isOwner || c.told[d]) && isFast && c.isClear(s.k, d.k, wire.ClassARP)
+		isEvident := (isOwner || c.mustSpare(d)) && isFast && c.isClear(s.k, d.k, wire.ClassARP)
 		segment, _ := d.k.SegmentTo(c.vip)
 		if !isEvident && d.k.Reaches(c.h.k.View, segment, wire.ClassARP) {
 			c.excused[d] = w.Now()
 		}
 	}
 	c.judgeWait()
+}
+
+// mustSpare reports whether a director knows the server as a primary, and has not had the VIP for sparedFor
+// without hearing it.
+func (c *waiter) mustSpare(d *daemon) bool {
+	since, holds := c.holders[d]
+	return c.told[d] && (!holds || c.h.w.Now()-max(since, c.heardAt[d]) < sparedFor)
 }
 
 func (c *waiter) observeLink(d *daemon) {
@@ -124,6 +137,9 @@ func (c *waiter) observeLink(d *daemon) {
 	}
 	if _, is := c.linked[r]; !is {
 		c.linked[r] = now
+	}
+	if now-c.linked[r] >= newsTime {
+		c.heardAt[d] = now
 	}
 	c.knows[r] = c.knows[r] || now-c.linked[r] >= newsTime
 	c.told[d] = c.told[d] || now-max(c.linked[r], c.primarySince) >= newsTime
@@ -147,32 +163,50 @@ func (c *waiter) isReachable(d *daemon) bool {
 	return hop != c.vip || e.Valid && c.h.w.net.HostOf(e.MAC) == d.Name
 }
 
-// soleOwner returns the VIP's owner if the cluster has settled: all directors that have power work and are
-// linked, exactly one has the VIP, no other one is a primary, and the client reaches it.
-func (c *waiter) soleOwner() *daemon {
+// soleOwner returns the VIP's owner if the cluster has settled: exactly one director has the VIP, the client
+// reaches it, and no other one that is linked to it is a primary. hasSilent says that a director with power
+// is not linked. Its host must then be able to answer ARP.
+func (c *waiter) soleOwner() (owner *daemon, hasSilent bool) {
 	w := c.h.w
 	k := slices.IndexFunc(w.members, func(d *daemon) bool { return d.k.Holds(c.vip) })
 	if k < 0 || (worldView{w}).MaxDelay() >= slowNetwork {
-		return nil
+		return nil, false
 	}
-	owner := w.members[k]
+	owner = w.members[k]
 	for _, d := range w.members {
-		isRival := d != owner && (d.k.Local(c.vip) || c.isPrimary(d))
-		if d.k.On() && (isRival || !c.areLinked(owner, d)) {
-			return nil
+		switch {
+		case !d.k.On():
+		case c.areLinked(owner, d):
+			if d != owner && (d.k.Local(c.vip) || c.isPrimary(d)) {
+				return nil, false
+			}
+		case d.k.Holds(c.vip) || !c.isSilent(d, owner):
+			return nil, false
+		default:
+			hasSilent = true
 		}
 	}
 	releases := slices.Contains(owner.releaser().site.Addrs(), c.vip)
 	if !releases || !c.isReachable(owner) {
-		return nil
+		return nil, false
 	}
-	return owner
+	return owner, hasSilent
+}
+
+// isSilent reports whether no message of a director reaches the owner, while ARP passes without loss.
+func (c *waiter) isSilent(d, owner *daemon) bool {
+	segment, _ := d.k.SegmentTo(c.vip)
+	isMute := !d.works() || !d.k.Reaches(owner.k.View, segment, wire.ClassRaft)
+	return isMute && c.isClear(d.k, owner.k, wire.ClassARP)
 }
 
 // isRemembered reports whether the owner can know of the connection. The lists are only in memory, and the
 // other directors pass their copies only to a server that has rebooted.
 func (c *waiter) isRemembered(owner *daemon) bool {
 	knows := func(d *daemon) bool { return d.releaser() != nil && c.knows[d.releaser()] }
+	if c.hasSilent {
+		return owner != c.server && knows(owner)
+	}
 	if owner == c.server {
 		return slices.ContainsFunc(c.h.w.members, knows)
 	}
@@ -181,11 +215,15 @@ func (c *waiter) isRemembered(owner *daemon) bool {
 
 // judgeWait checks L4.
 func (c *waiter) judgeWait() {
-	w, owner := c.h.w, c.soleOwner()
-	if owner != c.settledOn {
-		c.settledOn, c.settledAt = owner, w.Now()
+	w, limit := c.h.w, endsWithin
+	owner, hasSilent := c.soleOwner()
+	if owner != c.settledOn || hasSilent != c.hasSilent {
+		c.settledOn, c.hasSilent, c.settledAt = owner, hasSilent, w.Now()
 	}
-	if owner == nil || w.Now()-c.settledAt < endsWithin || c.reported {
+	if hasSilent {
+		limit += sparedFor
+	}
+	if owner == nil || w.Now()-c.settledAt < limit || c.reported {
 		return
 	}
 	works := owner == c.server && c.hasSocket()

@@ -92,7 +92,7 @@ func (m *Machine) hearNotice(ev Heard) {
 	}
 	for k := range n.VIPs {
 		if was := c.entry(n.VIPs[k].VIP); was != nil {
-			n.VIPs[k].offered = was.offered
+			n.VIPs[k].offered, n.VIPs[k].spared = was.offered, was.spared
 		}
 	}
 	c.heard, c.entries = m.now, n.VIPs

@@ -23,6 +23,9 @@ const (
 	reportWait = 2400 * time.Millisecond
 	// aloneLimit is how long a director that reaches no client at all goes on asking.
 	aloneLimit = time.Hour
+	// spareFor is how long a silent primary without the VIP keeps its clients while its host may be up. That
+	// is longer than a restart or an upgrade of its clusterd takes.
+	spareFor = 30 * time.Second
 )
 
 // finding is what this tenure has found out about an entry of a silent director. The next notice erases it.
@@ -33,6 +36,8 @@ type finding struct {
 	// lost.
 	missed  bool
 	awaited bool // its clients have been added to the inquiry
+	// sparedUntil ends the protection of maybeUp. It is 0 unless this host serves the VIP alone.
+	sparedUntil time.Duration
 }
 
 // inquiry is the state of the Seeks for a VIP.
@@ -117,6 +122,9 @@ func (m *Machine) nextQuestion(c *listCopy, e *entry, v *vip) time.Duration {
 	at := never
 	if e.presence > absent || len(v.awaited) > 0 {
 		at = v.soughtAt + v.seekPause
+	}
+	if e.presence == maybeUp && e.sparedUntil > 0 {
+		at = min(at, e.sparedUntil)
 	}
 	if retry := m.release.deadline(); retry != never && e.presence == absent { // it may have returned by then
 		at = min(at, max(retry-seekLead, v.soughtAt+firstSeekPause))
@@ -215,8 +223,18 @@ func (m *Machine) sought(ev Sought) {
 
 // record takes the result of a Seek. A director that answers again stops the release of its clients.
 func (m *Machine) record(c *listCopy, e *entry, v *vip, found presence) {
+	if found == maybeUp && e.sparedUntil == 0 {
+		e.sparedUntil = m.now + spareFor
+	}
+	isOverdue := found == maybeUp && m.now >= e.sparedUntil
+	if isOverdue {
+		found = absent
+	}
 	if e.missed = found < e.presence && !e.missed; e.missed {
 		return
+	}
+	if found == absent && e.presence == maybeUp && !isOverdue {
+		e.sparedUntil = 0 // this host may be cut off, and that time does not count
 	}
 	if found > absent && e.awaited {
 		m.withdraw(c, v)

@@ -208,7 +208,7 @@ func TestLostProbesReleaseNothing(t *testing.T) {
 	}
 }
 
-// A silent primary keeps its clients for as long as its host may be up.
+// A silent primary keeps its clients while its host may be up, but only for spareFor.
 func TestSilentPrimary(t *testing.T) {
 	for _, c := range []struct {
 		name              string
@@ -227,12 +227,55 @@ func TestSilentPrimary(t *testing.T) {
 	} {
 		prepare := func(s *segment) { s.isUp, s.isElsewhere = true, c.isElsewhere }
 		s := afterSilence(primarySite, c.last, c.host, prepare)
-		s.run(10 * time.Minute)
+		if s.run(spareFor + time.Second); len(s.tickled) != 3 {
+			t.Errorf("%s: %d tickled after %v", c.name, len(s.tickled), spareFor)
+		}
+		s = afterSilence(primarySite, c.last, c.host, prepare)
+		s.run(spareFor - 6*time.Second)
 		whileUp := len(s.tickled)
 		s.isUp = false
 		if s.run(5 * time.Second); whileUp != c.whileUp || len(s.tickled) != c.whenDown {
 			t.Errorf("%s: %d tickled while the host is up, then %d", c.name, whileUp, len(s.tickled))
 		}
+	}
+}
+
+// No time counts against a primary in which it is heard, answers for the VIP, or cannot be reached.
+func TestSilentPrimaryGetsAllItsTime(t *testing.T) {
+	for name, pass := range map[string]func(*segment){
+		"heard":    func(s *segment) { s.hearOwner(standby, ownerHost) },
+		"defended": func(s *segment) { s.hasVIP = true },
+		"cut off":  func(s *segment) { s.isUp, s.reaches = false, noClient },
+		"restarted": func(s *segment) {
+			e := entry{VIP: vip4, Role: standby, Host: ownerHost}
+			s.step(Heard{"d1", topicNotice, encodeNotice(3, []entry{e}, &book{})})
+		},
+	} {
+		s := afterSilence(primarySite, serves, ownerHost, func(s *segment) { s.isUp = true })
+		s.run(10 * time.Second)
+		for range 200 {
+			pass(s)
+			s.run(beat)
+		}
+		s.hasVIP, s.isUp, s.reaches = false, true, everyClient
+		s.run(spareFor - time.Second)
+		early := len(s.tickled)
+		if s.run(7 * time.Second); early > 0 || len(s.tickled) != 3 {
+			t.Errorf("%s: %d tickled too early, and %d in the end", name, early, len(s.tickled))
+		}
+	}
+}
+
+func TestHeardPrimaryStopsRetries(t *testing.T) {
+	s := afterSilence(primarySite, serves, ownerHost, func(s *segment) { s.isUp = true })
+	s.run(spareFor + 5*time.Second)
+	before := s.tickled[s.conns[0]]
+	for range 40 {
+		s.hearOwner(standby, ownerHost)
+		s.run(beat)
+	}
+	if before == 0 || s.tickled[s.conns[0]] != before {
+		t.Errorf("%d tickles before it is heard, and %d in all", before, s.tickled[s.conns[0]])
 	}
 }
 

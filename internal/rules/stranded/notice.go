@@ -64,6 +64,7 @@ type entry struct {
 	Host       Host `json:"-"`
 
 	offered  bool          // its verdict is releaseAll, and the release has its clients
+	spared   bool          // its director is heard as a primary, and the release lacks its clients
 	handled  bool          // this host has released the connections, or has adopted them
 	sparedAt time.Duration // when this host last left the clients of the silent director alone
 	finding

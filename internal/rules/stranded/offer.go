@@ -50,10 +50,23 @@ func (m *Machine) offerHeard() {
 				isNew = true
 				m.dropAwaited(v)
 			}
+			m.spareHeard(c, e, v)
 		}
 		for p := 0; isNew && p < pageCount; p++ {
 			m.offer(c, c.book.pages[p])
 		}
+	}
+}
+
+// spareHeard stops the release of a primary's clients when it is heard again.
+func (m *Machine) spareHeard(c *listCopy, e *entry, v *vip) {
+	if v == nil {
+		return
+	}
+	word, heard := m.lastWord(c, v)
+	was := e.spared
+	if e.spared = heard && v.staysPrimary(word.Role); e.spared && !was {
+		m.withdraw(c, v)
 	}
 }
 

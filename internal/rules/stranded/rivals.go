@@ -32,7 +32,7 @@ type presence uint8
 const (
 	unasked   presence = iota
 	absent             // it has not answered
-	maybeUp            // it was a primary, and its host is not known to be down
+	maybeUp            // it was a primary, and its host is not known to be down; see spareFor
 	claimsVIP          // it answers for the VIP
 )
 
@@ -146,6 +146,11 @@ func (m *Machine) judgeOwnership() {
 				e.finding = finding{}
 			}
 			unrivalled = unrivalled && !m.isHolder(c, e, v)
+		}
+		for c, e := range m.entriesOf(v) {
+			if _, heard := m.lastWord(c, v); heard || !unrivalled {
+				e.sparedUntil = 0
+			}
 		}
 		switch {
 		case unrivalled && !v.unrivalled:

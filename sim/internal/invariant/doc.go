@@ -55,10 +55,11 @@
 //     A running director closes its connections only after another one has had the VIP. A director that
 //     could not reach the client, or could also reach the owner, ends none either, however late its tickles
 //     arrive. A primary counts as an owner without the VIP, and without a running daemon, if its check passes
-//     and the releasing director has had 2 s to hear that.
+//     and the releasing director has had 2 s to hear that. That ends once the releasing director has had
+//     the VIP for 30 s without hearing it.
 //   - S12: A member with nopreempt takes no VIP from one that serves, after it has reached no host for 6 s,
-//     unless the instance has notify scripts. Nor does it become
-//     a second owner after a start or a fault, if it can ask and ping the first.
+//     unless the instance has notify scripts. Nor does it become a second owner after a start or a fault,
+//     if it can ask and ping the first.
 //   - L1: Each VIP configured on a reachable director has exactly one owner, and the clients' ARP and ND
 //     entries point to that owner. No director holds a VIP that is not in its configuration. If a majority
 //     of the members can reach each other, they have a leader, have applied the same log and run the active
@@ -75,7 +76,8 @@
 //   - L4: 10 s after the cluster has settled, each idle connection to a VIP with release_clients either leads
 //     to a socket of the owner, or has ended at the client. Settled means that all directors with power work
 //     and are linked without loss, that one has the VIP and no other is a primary, and that the client
-//     reaches it. This is checked throughout the run. L4 does not apply if the owner cannot know the
+//     reaches it. If a director is silent, but its host answers ARP and not for the VIP, the limit is 40 s.
+//     This is checked throughout the run. L4 does not apply if the owner cannot know the
 //     connection, because the lists are only in memory. Nor does it if the owner had tickled the client for
 //     38 s before that.
 //
