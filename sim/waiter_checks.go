@@ -17,7 +17,7 @@ const (
 	// sparedFor is how long a silent primary keeps its clients from a director that has the VIP.
 	sparedFor = 30 * time.Second
 	// triesFor is how long after its first tickle a director is sure to send another one.
-	triesFor = 38 * time.Second
+	triesFor = 15 * time.Minute
 )
 
 // witness has the facts about one connection that S11 and L4 need. They come from the kernels, the network

@@ -10,7 +10,7 @@ const (
 	// silentAfter is how long a notice counts as the director's present word.
 	silentAfter = 2*beat + 100*time.Millisecond
 	// forgetAfter is how long another director must have served a VIP until a silent one's list of it is dropped.
-	// That is longer than a release takes.
+	// That is longer than a release takes until its clients linger.
 	forgetAfter = time.Minute
 	// maxCopies is more than a cluster has directors. Each restart of one leaves a copy for a while.
 	maxCopies = 32
@@ -161,12 +161,14 @@ func (m *Machine) noteNeeds(v *vip) {
 	if v.unrivalled && finished {
 		v.owed = nil
 	}
+	// While clients are tried, the copy is needed to notice that its director has returned.
+	isTrying := len(m.release.rounds.turns) > 0 && v.unreached || v.awaits(m.now)
 	for c, e := range m.entriesOf(v) {
 		if !v.unrivalled || c.live(m.now) {
 			continue
 		}
-		if m.verdictOn(c, e, v) == spare {
-			e.sparedAt = m.now
+		if isTrying || m.verdictOn(c, e, v) == spare {
+			e.neededAt = m.now
 		} else if finished {
 			e.handled = true
 		}
@@ -190,7 +192,7 @@ func (m *Machine) forgetSilent() {
 			if v == nil || !e.Lists && !e.Role.hasVIP() {
 				return true
 			}
-			return m.now-max(v.lastUnserved, c.heard, e.sparedAt) > forgetAfter
+			return m.now-max(v.lastUnserved, c.heard, e.neededAt) > forgetAfter
 		})
 		if len(c.entries) < before {
 			c.dropUnlisted()

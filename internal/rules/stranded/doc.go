@@ -14,6 +14,7 @@
 //	inquiry.go   it asks the segment for silent directors (host.go), and for the way to their clients
 //	offer.go     it hands those clients over to the release
 //	release.go   it tickles them, and counts the results
+//	linger.go    it goes on trying those that never answer, at a low rate
 //
 // The lists travel on the members' streams and stay in memory. They need neither quorum nor a store, and an external
 // etcd never sees a client's address.

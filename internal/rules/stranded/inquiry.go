@@ -308,3 +308,6 @@ func (m *Machine) countAwaited(v *vip) int {
 func (v *vip) isAlone(now time.Duration) bool {
 	return len(v.awaited) > 0 && !v.anyReached && now-v.since < aloneLimit
 }
+
+// awaits reports whether the next hops of some clients are still worth asking for.
+func (v *vip) awaits(now time.Duration) bool { return len(v.awaited) > 0 && now-v.since < lingerFor }

@@ -235,7 +235,9 @@ func TestListOutlastsReboot(t *testing.T) {
 
 // The report does not wait for clients that cannot be reached. Those that answer later get a second one.
 func TestSilentClients(t *testing.T) {
-	for silent, want := range map[time.Duration][]Report{30 * time.Second: {{"DB", 3, 0, 0}}, time.Minute: nil} {
+	all := []Report{{"DB", 3, 0, 0}}
+	for silent, want := range map[time.Duration][]Report{30 * time.Second: all, time.Minute: all,
+		lingerFor: all, lingerFor + time.Minute: nil} {
 		b := newBench(t, 1, testSite)
 		b.connect(b.d1, testConns(vip4, 0, 3))
 		b.run(time.Second)
@@ -245,7 +247,7 @@ func TestSilentClients(t *testing.T) {
 		b.reported(Report{Unanswered: 3})
 		b.run(silent)
 		b.loss = 0
-		if b.run(time.Minute); !slices.Equal(b.d2.reports[1:], want) {
+		if b.run(7 * time.Second); !slices.Equal(b.d2.reports[1:], want) {
 			t.Errorf("after %v of silence, the reports are %+v", silent, b.d2.reports)
 		}
 	}

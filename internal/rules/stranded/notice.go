@@ -66,7 +66,7 @@ type entry struct {
 	offered  bool          // its verdict is releaseAll, and the release has its clients
 	spared   bool          // its director is heard as a primary, and the release lacks its clients
 	handled  bool          // this host has released the connections, or has adopted them
-	sparedAt time.Duration // when this host last left the clients of the silent director alone
+	neededAt time.Duration // when this host last spared or tried the clients of the silent director
 	finding
 }
 

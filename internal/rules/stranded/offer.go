@@ -10,7 +10,13 @@ import (
 func (m *Machine) beginTenure(won []*vip) {
 	r := &m.release
 	for c, state := range r.clients { // an earlier move's results say nothing about this one
-		if state.tally == nil && slices.Contains(won, m.byAddr[c.VIP()]) {
+		if !slices.Contains(won, m.byAddr[c.VIP()]) {
+			continue
+		}
+		if state.tally != nil && state.silent == lingers {
+			state.end()
+		}
+		if state.tally == nil {
 			delete(r.clients, c)
 		}
 	}

@@ -12,6 +12,7 @@ type path struct {
 	dropsSYNACK bool
 	forgets     bool // it drops its state as soon as a reset has passed
 	forgotten   bool
+	isCut       bool // nothing passes
 	// renewed says that the client has connected again from the same port, so that an older socket has other
 	// numbers.
 	renewed bool
@@ -81,6 +82,8 @@ func (b *bench) deliver(d *director, c Conn, ack uint32, syn bool) Answers {
 	n := numbersOf(c, p.renewed)
 	invalid := p.strict && ack != n.Seq
 	switch {
+	case p.isCut:
+		return nil
 	case p.forgotten, invalid && !syn:
 		return b.refuse(d, c, ack)
 	case d.unrouted, syn && p.dropsSYNACK, !b.passes():

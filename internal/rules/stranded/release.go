@@ -11,8 +11,8 @@ const (
 	burst, burstEvery = 250, 10 * time.Millisecond
 	// retryPause is longer than the 500 ms in which Linux answers only one invalid segment of a connection.
 	retryPause, longestPause = 600 * time.Millisecond, 4800 * time.Millisecond
-	// A client is given up after maxSilent tickles without an answer, which take 39 s. A provider may need that long
-	// to move an address.
+	// maxSilent tickles without an answer take 39 s. A provider may need that long to move an address. A client
+	// that has never answered then lingers, and any other is given up.
 	maxSilent = 12
 	// The report waits for promptSilent of them, which take 2.4 s.
 	promptSilent = 3
@@ -21,6 +21,8 @@ const (
 	// Before Linux 6.0, a host sends about 1,000 challenge ACKs a second. So the silence of a connection does
 	// not count for throttledFor after another one from the same address has first answered.
 	throttledFor = 1500 * time.Millisecond
+	// lateReportWait is how long a later report collects confirmations while other clients are still tried.
+	lateReportWait = 10 * time.Second
 	// maxTracked limits the memory for the lists of all directors together.
 	maxTracked = 2 * MaxConns
 )
@@ -77,6 +79,8 @@ type tally struct {
 	Report
 	open int
 	late bool // its clients were reported as unconfirmed, so it has a report only if some are released
+	// quietAt is when it last had nothing to report.
+	quietAt time.Duration
 }
 
 // turn is a client's place in a queue. It is void once the client has another due time.
@@ -102,6 +106,7 @@ type release struct {
 	burstAt  time.Duration
 	endedAt  time.Duration // of the last tally
 	check    check
+	rounds   rounds
 }
 
 func (r *release) tallyOf(instance string, late bool) *tally {
@@ -143,14 +148,21 @@ func (r *release) wait(now time.Duration, c *client) {
 
 func (r *release) hear(now time.Duration, answers Answers) {
 	for _, a := range answers {
-		switch c := r.clients[a.Conn]; {
-		case c == nil || c.tally == nil:
+		c := r.clients[a.Conn]
+		if c == nil || c.tally == nil {
+			continue
+		}
+		lingered := c.silent == lingers
+		switch {
 		case a.Kind == Ended, a.Kind == Refuses && c.sentReset(a.Numbers):
 			c.gone()
 		case a.Kind == Local && c.stage == contested:
 			c.contest.local = &a.Numbers
 		case a.Kind == Holds && (c.silent > 0 || c.stage == blind):
 			r.holds(now, c, a.Numbers)
+		}
+		if lingered && (c.tally == nil || c.silent == 0) {
+			r.rounds.hurry(now, c)
 		}
 	}
 }
@@ -171,7 +183,7 @@ func (r *release) holds(now time.Duration, c *client, n Numbers) {
 }
 
 func (r *release) deadline() time.Duration {
-	next := r.checkTime()
+	next := min(r.checkTime(), max(r.rounds.deadline(), r.burstAt))
 	for _, q := range r.queues {
 		if len(q) > 0 {
 			next = min(next, max(q[0].at, r.burstAt))
@@ -187,8 +199,11 @@ func (m *Machine) advanceRelease() {
 		m.sendBurst()
 	}
 	r.tallies = slices.DeleteFunc(r.tallies, func(t *tally) bool {
-		if t.open == 0 && t.Released+t.Unanswered+t.OverLimit > 0 {
+		if t.Released+t.Unanswered+t.OverLimit == 0 {
+			t.quietAt = m.now
+		} else if t.open == 0 || t.late && m.now-t.quietAt >= lateReportWait {
 			m.emit(t.Report)
+			t.Report, t.quietAt = Report{Instance: t.Instance}, m.now
 		}
 		r.endedAt = m.now
 		return t.open == 0
@@ -206,6 +221,14 @@ type volley struct {
 
 func (v *volley) tickles() int { return len(v.Narrow) + (len(v.Broad)+len(v.Own))*(1+BroadACKs) }
 
+func (v *volley) add(c *client) {
+	if c.broad {
+		v.Broad = append(v.Broad, c.probe())
+	} else {
+		v.Narrow = append(v.Narrow, c.probe())
+	}
+}
+
 // sendBurst serves the clients that are due, and then this host's own connections. The first tickles of
 // MaxConns clients take 8 s. Their confirmations must follow within 10 s, after which connection tracking
 // forgets a reset connection.
@@ -215,6 +238,7 @@ func (m *Machine) sendBurst() {
 	for k := range r.queues {
 		m.serve(&v, k)
 	}
+	m.serveLingering(&v)
 	m.promptOwn(&v)
 	if len(v.Answers) > 0 {
 		m.emit(v.Reset)
@@ -229,8 +253,8 @@ func (m *Machine) sendBurst() {
 func (m *Machine) serve(v *volley, queue int) {
 	r := &m.release
 	for q := &r.queues[queue]; len(*q) > 0 && (*q)[0].at <= m.now && v.tickles() < burst; {
-		c, at := (*q)[0].client, (*q)[0].at
-		if *q = (*q)[1:]; c.tally == nil || c.due != at || !m.needsTickle(c) {
+		c, isVoid := (*q)[0].client, (*q)[0].isVoid()
+		if *q = (*q)[1:]; isVoid || !m.needsTickle(c) {
 			continue
 		}
 		switch c.stage {
@@ -242,11 +266,8 @@ func (m *Machine) serve(v *volley, queue int) {
 			}
 		case blind, answered:
 		}
-		if c.broad = c.broad || c.silent > 0; c.broad {
-			v.Broad = append(v.Broad, c.probe())
-		} else {
-			v.Narrow = append(v.Narrow, c.probe())
-		}
+		c.broad = c.broad || c.silent > 0
+		v.add(c)
 		c.silent++
 		r.wait(m.now, c)
 	}
@@ -268,6 +289,10 @@ func (m *Machine) needsTickle(c *client) bool {
 	if overdue := c.silent == promptSilent || c.answers == maxAnswers; overdue && !c.tally.late {
 		r.postpone(c)
 		v.unreached = true
+	}
+	if c.silent == maxSilent && c.answers == 0 {
+		r.rounds.add(m.now, c)
+		return false
 	}
 	if c.silent == maxSilent || c.answers == maxAnswers {
 		c.end()

@@ -79,7 +79,7 @@
 //     reaches it. If a director is silent, but its host answers ARP and not for the VIP, the limit is 40 s.
 //     This is checked throughout the run. L4 does not apply if the owner cannot know the
 //     connection, because the lists are only in memory. Nor does it if the owner had tickled the client for
-//     38 s before that.
+//     15 minutes before that.
 //
 // # When a connection can change its server
 //
