@@ -264,6 +264,7 @@ func (m *Machine) offerReached(v *vip, reached map[Route]bool) {
 }
 
 // delayReports keeps the tallies open that wait for clients, and counts those as unanswered after reportWait.
+// A director that has reached none reports nothing.
 func (m *Machine) delayReports() {
 	for _, t := range m.delayed {
 		t.open--
@@ -281,6 +282,8 @@ func (m *Machine) delayReports() {
 			t := m.release.tallyOf(v.Instance, false)
 			t.open++
 			m.delayed = append(m.delayed, t)
+		case !v.anyReached: // this host may be cut off, while the owner serves them all
+			v.unreached = true
 		default:
 			m.release.tallyOf(v.Instance, false).Unanswered += m.countAwaited(v)
 			v.delays, v.unreached = false, true

@@ -136,14 +136,14 @@ func TestPowerLossNeedsOneSeek(t *testing.T) {
 	}
 }
 
-// A director that is alone tickles nobody. When it returns, the outcome depends on whether the owner is still
-// there.
+// A director that is alone tickles nobody and reports nothing. When it returns, the outcome depends on
+// whether the owner is still there.
 func TestAloneBehindSwitch(t *testing.T) {
 	for _, alone := range []time.Duration{4 * time.Second, 30 * time.Minute} {
 		for survives, want := range map[bool]int{true: 0, false: 3} {
 			s := afterSilence(testSite, serves, Host{}, func(s *segment) { s.reaches = noClient })
 			s.run(alone)
-			if len(s.tickled) > 0 || !slices.Equal(s.reports, []Report{{Instance: "DB", Unanswered: 3}}) {
+			if len(s.tickled) > 0 || len(s.reports) > 0 {
 				t.Fatalf("after %v: %d clients tickled, reports %+v", alone, len(s.tickled), s.reports)
 			}
 			if most := 3 * (3 + int(alone/longestSeekPause)); s.hopProbes > most {
@@ -152,6 +152,11 @@ func TestAloneBehindSwitch(t *testing.T) {
 			s.reaches, s.hasVIP = everyClient, survives
 			if s.run(5 * time.Second); len(s.tickled) != want {
 				t.Errorf("after %v, owner survives: %t; %d tickled", alone, survives, len(s.tickled))
+			}
+			s.run(5 * time.Second)
+			reports := map[bool][]Report{false: {{Instance: "DB", Unanswered: 3}}}[survives]
+			if !slices.Equal(s.reports, reports) {
+				t.Errorf("after %v, owner survives: %t; reports %+v", alone, survives, s.reports)
 			}
 		}
 	}

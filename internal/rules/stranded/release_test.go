@@ -2,6 +2,7 @@ package stranded
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -124,5 +125,12 @@ func TestApart(t *testing.T) {
 		if got := apart(Numbers{Seq: c.seq}, Numbers{Expects: 10, Window: c.window}); got != c.want {
 			t.Errorf("%+v: %t", c, got)
 		}
+	}
+}
+
+func TestReportWithoutConfirmation(t *testing.T) {
+	text := Report{Unanswered: 2}.Entry().Detail
+	if strings.Contains(text, "can reconnect") || !strings.Contains(text, "2 connections unconfirmed") {
+		t.Error(text)
 	}
 }

@@ -9,6 +9,9 @@ import (
 // Entry returns the report as an event of the journal.
 func (r Report) Entry() node.Entry {
 	detail := "reset " + connections(r.Released) + " to the former owner, so that the clients can reconnect"
+	if r.Released == 0 {
+		detail = "no client of the former owner has confirmed a reset"
+	}
 	if r.Unanswered > 0 {
 		detail += "; " + connections(r.Unanswered) + " unconfirmed: such a client may still wait, " +
 			"or it has gone, was reset by the former owner, or is behind a firewall that drops its answer"
