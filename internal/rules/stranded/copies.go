@@ -1,6 +1,7 @@
 package stranded
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -22,6 +23,7 @@ type listCopy struct {
 	member  string
 	life    uint64
 	heard   time.Duration
+	relayed bool // only another director has heard this life
 	entries []entry
 	book    book
 	missing [pageCount]bool
@@ -90,19 +92,26 @@ func (m *Machine) hearNotice(ev Heard) {
 		c = &listCopy{member: ev.Member, life: n.Life}
 		m.copies = append(m.copies, c)
 	}
+	c.take(n, m.now)
+	c.relayed = false
+	m.askForPages(c)
+	m.relayTo(c)
+}
+
+// take replaces the copy's notice.
+func (c *listCopy) take(n notice, heard time.Duration) {
 	for k := range n.VIPs {
 		if was := c.entry(n.VIPs[k].VIP); was != nil {
 			n.VIPs[k].offered, n.VIPs[k].spared = was.offered, was.spared
 		}
 	}
-	c.heard, c.entries = m.now, n.VIPs
+	c.heard, c.entries = heard, n.VIPs
 	for p := range pageCount {
 		if n.sum(p) == 0 {
 			c.book.setPage(c.life, uint8(p), nil)
 		}
 		c.missing[p] = n.sum(p) != c.book.sums[p]
 	}
-	m.askForPages(c)
 }
 
 func (m *Machine) dropOldestCopy() {
@@ -131,9 +140,14 @@ func (m *Machine) askForPages(c *listCopy) {
 // hearPages also takes the pages that another director has asked for.
 func (m *Machine) hearPages(ev Heard) {
 	life, pages, valid := decodePages(ev.Data)
-	c := m.copyOf(ev.Member, life)
+	c := cmp.Or(m.copyOf(ev.Member, life), m.relayedCopy(life))
 	if !valid || c == nil {
 		return
+	}
+	if c.relayed { // several directors may answer
+		if pages = slices.DeleteFunc(pages, func(p page) bool { return !c.missing[p.number] }); len(pages) == 0 {
+			return
+		}
 	}
 	m.judgeOwnership() // the director may have fallen silent since the last step
 	for k := range c.entries {

@@ -10,6 +10,7 @@
 //	notice.go    every director publishes its role for each VIP, and a checksum for each page of its list
 //	copies.go    the others fetch the pages that differ, and keep them when the director falls silent
 //	orphans.go   they hand the list of a rebooted owner back to it
+//	relay.go     they hand the list of a silent director to one that has restarted
 //	rivals.go    the new owner decides whose clients it may release
 //	inquiry.go   it asks the segment for silent directors (host.go), and for the way to their clients
 //	offer.go     it hands those clients over to the release

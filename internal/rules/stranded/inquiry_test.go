@@ -1,8 +1,10 @@
 package stranded
 
 import (
+	"encoding/json"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -20,6 +22,7 @@ type segment struct {
 	book   book
 	answer func() // of the running Seek
 	dueAt  time.Duration
+	sent   []Publish
 
 	reaches          func(client netip.Addr) bool
 	hasVIP, isUp     bool // the former owner
@@ -63,6 +66,8 @@ func (s *segment) step(ev Event) {
 	s.Step(s.now, ev)
 	for _, a := range s.Ready() {
 		switch a := a.(type) {
+		case Publish:
+			s.sent = append(s.sent, a)
 		case Seek:
 			s.seek(a)
 		case Report:
@@ -330,5 +335,9 @@ func TestLargestNoticeFits(t *testing.T) {
 	}
 	if size := len(encodeNotice(1<<63, entries, &b)); size > 40<<10 {
 		t.Errorf("%d bytes", size)
+	}
+	r := relay{strings.Repeat("d", 64), maxSilence, encodeNotice(1<<63, entries, &b)}
+	if data, _ := json.Marshal(r); len(data) > 40<<10 {
+		t.Errorf("its relay has %d bytes", len(data))
 	}
 }

@@ -31,6 +31,7 @@ type Machine struct {
 	own       own
 	copies    []*listCopy
 	heardAt   map[string]time.Duration // by member
+	met       map[string]meeting       // by member
 	seeking   bool
 	delayed   []*tally // see delayReports
 	release   release
@@ -67,7 +68,9 @@ func (v *vip) role() role {
 }
 
 // New returns a Machine. life must differ from that of every other one, also of earlier ones.
-func New(life uint64) *Machine { return &Machine{life: life, heardAt: map[string]time.Duration{}} }
+func New(life uint64) *Machine {
+	return &Machine{life: life, heardAt: map[string]time.Duration{}, met: map[string]meeting{}}
+}
 
 // Step takes one input. now never decreases.
 func (m *Machine) Step(now time.Duration, ev Event) {
@@ -184,10 +187,10 @@ func (m *Machine) hear(ev Heard) {
 	case ev.Topic == topicNotice:
 		m.noteHeard(ev.Member)
 		m.hearNotice(ev)
-	case ev.Topic == topicFor(topicWant, m.life):
-		if asker, pages, valid := decodeWant(ev.Data); valid {
-			m.emit(Publish{topicFor(topicPages, asker), encodePages(m.life, &m.own.book, pages)})
-		}
+	case strings.HasPrefix(ev.Topic, topicWant):
+		m.hearWant(ev)
+	case strings.HasPrefix(ev.Topic, topicRelay):
+		m.hearRelay(ev)
 	case strings.HasPrefix(ev.Topic, topicPages):
 		m.hearPages(ev)
 	}

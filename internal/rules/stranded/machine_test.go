@@ -390,6 +390,8 @@ func FuzzHeard(f *testing.F) {
 		b.step(b.d2, Heard{"d1", topicNotice, notice})
 		b.step(b.d2, Heard{"d1", topicFor(topicPages, 2), pages})
 		b.step(b.d2, Heard{"d1", topicFor(topicWant, 2), want})
+		relayed := `{"member":"d3","silence":-1,"notice":` + string(notice) + "}"
+		b.step(b.d2, Heard{"d1", relayTopic(2, 1), []byte(relayed)})
 		b.run(2 * time.Second)
 		for c := range b.d2.release.clients {
 			if c.VIP().Is4() != c.Client().Addr().Is4() || c.VIP() != vip4 && c.VIP() != vip6 {

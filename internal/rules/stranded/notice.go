@@ -16,6 +16,7 @@ const (
 	topicNotice = topicPrefix + "notice"
 	topicWant   = topicPrefix + "want/"  // followed by the life that is asked
 	topicPages  = topicPrefix + "pages/" // followed by the life that has asked
+	topicRelay  = topicPrefix + "relay/" // see relayTopic; releases up to 0.11.0 ignore it
 	// maxMessage is below stream.MaxData, and has room for maxPage IPv6 connections.
 	maxMessage = 38_000
 )
