@@ -71,6 +71,11 @@ func (s *waitingSite) visit(meanwhile func()) {
 	s.leaves("d2")
 }
 
+func (s *waitingSite) blockClusterPort() {
+	s.onSwitch(`nft 'table bridge port { chain forward { type filter hook forward priority 0
+		iifname { "d1", "d2" } oifname { "d1", "d2" } meta l4proto tcp drop; }; }'`)
+}
+
 // delayStandings keeps the states of a director's instances from its checker worker, which then sees the
 // addresses change first. On a busy host, that happens by chance.
 func (s *waitingSite) delayStandings(d string) (restore func()) {
@@ -84,7 +89,7 @@ func (s *waitingSite) delayStandings(d string) (restore func()) {
 }
 
 // A primary keeps its clients while its host is up, whatever a second one does. They are released when it is
-// off.
+// off, or has been silent for 30 s.
 func TestSecondPrimary(t *testing.T) {
 	t.Parallel()
 	t.Run("visit", func(t *testing.T) {
@@ -101,12 +106,22 @@ func TestSecondPrimary(t *testing.T) {
 	})
 	t.Run("silent", func(t *testing.T) {
 		s, conns := queuedTwoPrimaries(t)
-		s.onSwitch(`nft 'table bridge port { chain forward { type filter hook forward priority 0
-			iifname { "d1", "d2" } oifname { "d1", "d2" } meta l4proto tcp drop; }; }'`)
+		s.blockClusterPort()
 		s.visit(func() { time.Sleep(2 * releaseLimit) })
 		s.stayOpen("a visit while the cluster port was blocked", conns)
 		s.arrives("d1")
 		s.survive("the visit", conns, "d1")
+	})
+	t.Run("silent-for-long", func(t *testing.T) {
+		s, conns := queuedTwoPrimaries(t)
+		s.blockClusterPort()
+		t.Cleanup(s.alsoPromote("d2"))
+		s.arrives("d2")
+		time.Sleep(25 * time.Second)
+		s.stayOpen("25 s of silence", conns)
+		time.Sleep(7 * time.Second)
+		s.endsAt("client")
+		s.endsAt("k1")
 	})
 	t.Run("powered-off", func(t *testing.T) {
 		s, conns := queuedTwoPrimaries(t)

@@ -145,7 +145,8 @@ func (m *Machine) hearPages(ev Heard) {
 		return
 	}
 	if c.relayed { // several directors may answer
-		if pages = slices.DeleteFunc(pages, func(p page) bool { return !c.missing[p.number] }); len(pages) == 0 {
+		pages = slices.DeleteFunc(pages, func(p page) bool { return !c.missing[p.number] })
+		if len(pages) == 0 {
 			return
 		}
 	}

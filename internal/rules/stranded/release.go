@@ -11,8 +11,8 @@ const (
 	burst, burstEvery = 250, 10 * time.Millisecond
 	// retryPause is longer than the 500 ms in which Linux answers only one invalid segment of a connection.
 	retryPause, longestPause = 600 * time.Millisecond, 4800 * time.Millisecond
-	// maxSilent tickles without an answer take 39 s. A provider may need that long to move an address. A client
-	// that has never answered then lingers, and any other is given up.
+	// maxSilent tickles without an answer take 39 s. A provider may need that long to move an address.
+	// A client that has never answered then lingers, and any other is given up.
 	maxSilent = 12
 	// The report waits for promptSilent of them, which take 2.4 s.
 	promptSilent = 3

@@ -77,9 +77,8 @@
 //     to a socket of the owner, or has ended at the client. Settled means that all directors with power work
 //     and are linked without loss, that one has the VIP and no other is a primary, and that the client
 //     reaches it. If a director is silent, but its host answers ARP and not for the VIP, the limit is 40 s.
-//     This is checked throughout the run. L4 does not apply if the owner cannot know the
-//     connection, because the lists are only in memory. Nor does it if the owner had tickled the client for
-//     15 minutes before that.
+//     This is checked throughout the run. L4 does not apply if the owner cannot know the connection, because
+//     the lists are only in memory. Nor does it if the owner had tickled the client for 15 minutes before.
 //
 // # When a connection can change its server
 //
