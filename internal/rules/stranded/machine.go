@@ -172,6 +172,7 @@ func (m *Machine) updateVIPs() {
 		}
 		if standing.isMaster() && v.closed {
 			v.lost, v.closed = slices.Concat(v.conns[:]...), false
+			v.owed = union(slices.Clone(v.lost), v.owed) // the VIP may leave before this host has won it
 		}
 		v.informed = m.standings != nil
 		v.standing, v.present, v.mac = standing, present, cmp.Or(mac, v.mac)

@@ -131,3 +131,23 @@ func TestClosedConnectionsPassOn(t *testing.T) {
 		t.Errorf("%d clients still wait", len(b.open))
 	}
 }
+
+// The VIP returns to the owner that has closed the connections, but leaves again before that serves it.
+func TestClosedConnectionsOutlastShortReturn(t *testing.T) {
+	b := newBench(t, 1, testSite)
+	b.connect(b.d1, testConns(vip4, 0, 3))
+	b.run(time.Second)
+	b.d2.unrouted = true
+	b.become(b.d1, Standby)
+	b.become(b.d2, Serving)
+	b.run(time.Minute)
+	b.become(b.d2, Standby)
+	b.become(b.d1, Arriving)
+	b.run(time.Second)
+	b.d2.unrouted = false
+	b.become(b.d1, Standby)
+	b.become(b.d2, Serving)
+	if b.run(3 * time.Second); len(b.open) > 0 {
+		t.Errorf("%d clients still wait", len(b.open))
+	}
+}
