@@ -13,6 +13,9 @@ type blocked struct {
 	*generator
 	// preempts says that the best director takes the VIP back after preempt_delay.
 	preempts bool
+	leased   bool
+	// coldWinner is the director with the best priority or address.
+	coldWinner string
 }
 
 // blockedPorts generates a scenario for S12. Where the outcome is certain, it also checks the owner and the client.
@@ -29,12 +32,14 @@ func blockedPorts(seed uint64) string {
 	}
 	g.say("%s", world)
 	kind := g.below(6)
-	g.preempts = kind == 0
+	if g.preempts, g.coldWinner = kind == 0, "d1"; kind == 1 {
+		g.coldWinner = g.nodes[len(g.nodes)-1]
+	}
 	election := []string{ranked + "preempt_delay 20", "priority 100", ranked + "nopreempt"}[min(kind, 2)]
 	election += fmt.Sprintf("\n    advert_int %s%s", []string{"0.5", "1", "1"}[g.below(3)],
 		[]string{"", "\n    lower_prio_no_advert true"}[g.below(4)/3])
-	more, leased := "", len(g.nodes) == 3 && g.below(4) == 0
-	if leased {
+	more := ""
+	if g.leased = len(g.nodes) == 3 && g.below(4) == 0; g.leased {
 		more = "cluster {\n    takeover quorum\n}"
 	} else if g.below(4) == 0 {
 		more = instance(2, election) + "vrrp_sync_group G {\n    group {\n        VI_1\n        VI_2\n    }\n}"
@@ -44,8 +49,8 @@ func blockedPorts(seed uint64) string {
 	g.say("load c1 10.0.0.100 every=100ms")
 	g.run(8 * time.Second)
 	kinds := []func(){g.bootBlocked, g.plugBlocked, g.cutOff, g.cutOff, g.switchReboots, g.withoutMulticast, g.deafOwner,
-		g.brieflyCutOff, g.lossyReturn}
-	if leased { // the other faults can cost the quorum
+		g.brieflyCutOff, g.lossyReturn, g.coldStart}
+	if g.leased { // the other faults can cost the quorum
 		kinds = kinds[:3]
 	}
 	for range 1 + g.below(4) {
@@ -129,6 +134,9 @@ func (g blocked) plugBlocked() { g.behindSTP("nic %s down", "nic %s up") }
 
 func (g blocked) cutOff() {
 	node, block := g.some(), g.between(8*time.Second, 30*time.Second)
+	if g.leased { // a takeover may also need a new raft leader
+		block += 6 * time.Second
+	}
 	g.say("port-pause %s %v", node, block)
 	if g.below(3) == 0 { // the new workers must remember the isolation
 		before := g.between(300*time.Millisecond, 2*time.Second)
@@ -170,6 +178,21 @@ func (g blocked) switchReboots() {
 	g.run(block + spread + 3*time.Second)
 	if !g.preempts {
 		g.say("expect owner=%s vip=10.0.0.100", node)
+	}
+}
+
+// coldStart boots all directors behind blocked ports. None has served, and one must keep the VIP when they open.
+func (g blocked) coldStart() {
+	all, block := strings.Join(g.nodes, " "), g.between(8*time.Second, 12*time.Second)
+	g.say("crash %s", all)
+	g.say("start %s", all)
+	for _, node := range g.nodes {
+		g.say("port-pause %s %v", node, block)
+	}
+	g.run(block + time.Second)
+	for range 10 {
+		g.run(300 * time.Millisecond)
+		g.say("expect owner=%s vip=10.0.0.100", g.coldWinner)
 	}
 }
 

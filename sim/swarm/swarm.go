@@ -33,7 +33,7 @@ func Random(seed uint64) string {
 	if wire.NewStream(seed, "waiting").Below(32) == 5 {
 		return waiting(seed)
 	}
-	if wire.NewStream(seed, "blocked").Below(32) == 9 {
+	if wire.NewStream(seed, "blocked").Below(32) == 3 {
 		return blockedPorts(seed)
 	}
 	if wire.NewStream(seed, "ownership").Below(8) == 0 {

@@ -33,7 +33,9 @@ type isolated struct {
 	incumbent  bool
 	settled    bool // it has served, or heard another MASTER, since its start or fault
 	since      time.Duration
-	met        time.Duration // when it last learned of another MASTER
+	met        time.Duration      // when it last learned of another MASTER
+	answer     peers.OwnerFitness // the last one, see truePriority
+	answeredAt time.Duration
 	suppressed time.Duration // see spareOthersClients
 	checked    time.Duration // when it last asked because of overdue adverts
 }
@@ -73,23 +75,37 @@ func (i *instance) notifiesBackup() bool {
 	return inGroup || hasFifo(i.global) || cmp.Or(i.cfg.NotifyBackup, i.cfg.Notify) != nil
 }
 
-// truePriority returns the configured priority of a member whose advert says that it is isolated. Any other priority
-// is returned as it is, and so is one that weights can explain: that owner may be failing.
+// truePriority returns the priority of a member whose advert says that it is isolated. Any other priority is returned
+// as it is. If weights can explain the low priority, the owner may be failing, and only its own answer counts.
 func (i *instance) truePriority(e *Elector, src netip.Addr, advertised uint8) uint8 {
 	if advertised != isolation.Newcomer && advertised != isolation.Incumbent {
 		return advertised
 	}
-	configured := e.stanceOf(src, i.cfg.Name).Priority
-	lowest := int(configured)
+	if configured := e.peers.Members.Stance(src, i.cfg.Name).Priority; int(configured)-i.mostLost() > int(advertised) {
+		return configured
+	}
+	if a := i.isolated.answer; a.Master == src && e.now-i.isolated.answeredAt < i.m.MasterDownInterval() {
+		return a.Priority
+	}
+	return advertised
+}
+
+// mostLost returns how far the trackers can lower a priority.
+func (i *instance) mostLost() (sum int) {
 	for _, t := range i.own.tracks {
-		if lowest -= max(t.Weight, -t.Weight); t.Weight != 0 && t.Config().Kind == vrrp.TrackFile {
-			return advertised
+		if sum += max(t.Weight, -t.Weight); t.Weight != 0 && t.Config().Kind == vrrp.TrackFile {
+			return vrrp.PriorityOwner
 		}
 	}
-	if lowest <= int(isolation.Incumbent) {
-		return advertised
+	return sum
+}
+
+// askTruePriority follows an advert of the owner.
+func (i *instance) askTruePriority(e *Elector, src netip.Addr, advertised uint8) {
+	isLow := advertised == isolation.Newcomer || advertised == isolation.Incumbent
+	if isLow && i.isolated.watched && i.mostLost() > 0 {
+		i.peers.AskFitness(e.now, src)
 	}
-	return configured
 }
 
 // watchesLink reports whether the instance needs to know if its interface reaches other hosts. With notify scripts, that is
@@ -215,27 +231,11 @@ func (i *instance) metMaster(e *Elector) {
 	e.neighbours.monitor.Heard(e.now, i.cfg.Interface.V)
 }
 
-// breakTie follows an advert. Of two isolated masters with the same low priority, the one with the lower configured
-// priority yields. The other one keeps its low priority, because a third may have served.
+// breakTie follows an advert, which the protocol ignores if it has this master's own low priority.
 func (i *instance) breakTie(e *Elector, src netip.Addr, advertised uint8) {
-	if i.m.State() != vrrp.Master || advertised != i.m.Advertised() || advertised == i.m.Priority() {
-		return
+	if tied, loses := i.peers.Tie(src, advertised); tied && loses {
+		i.react(e, peers.BetterMaster{Master: src, Priority: advertised + 1})
 	}
-	first := i.movesWith()[0] // all members of a sync group must agree
-	theirs := e.stanceOf(src, first.cfg.Name).Priority
-	if cmp.Or(cmp.Compare(int(theirs), first.cfg.Priority.V), src.Compare(i.source)) > 0 {
-		i.react(e, peers.BetterMaster{Master: src, Priority: max(theirs, advertised+1)})
-	}
-}
-
-// stanceOf returns the stance of the member that sends from an address, or the zero value.
-func (e *Elector) stanceOf(src netip.Addr, instance string) (s isolation.Stance) {
-	for _, n := range e.peers.Members {
-		if peers.Sends(n, src) {
-			return n.Stances[instance]
-		}
-	}
-	return s
 }
 
 // expectReturn has a MASTER announce once more after the advert of an isolated one. Until that one has removed

@@ -78,6 +78,8 @@ func (i *instance) updateSettings(e *Elector) {
 	i.own.settings = s
 	i.peers.Local = peers.Local{Name: s.Name, Interface: i.cfg.Interface.V, Source: i.source,
 		Interval: i.cfg.AdvertInt.V, Ask: s.AskPeers, VirtualMAC: i.cfg.UseVMAC != nil && i.cfg.UseVMAC.IPVLAN == ""}
+	first := i.movesWith()[0].cfg
+	i.peers.Leader, i.peers.LeaderPriority = first.Name, uint8(first.Priority.V)
 }
 
 // decide asks the policy. finding may be nil.

@@ -166,7 +166,7 @@ func (p *Instance) Announce(now time.Duration) {
 
 // Verify checks a member's claim to be master, if that claim outranks this director.
 func (p *Instance) Verify(now time.Duration, src netip.Addr, priority uint8) {
-	if name := p.view.Members.Name(src); name != "" && p.Ask && p.router.Outranks(src, priority) {
+	if name := p.view.Members.Name(src); name != "" && p.Ask && p.isOutranked(src, priority) {
 		p.better = confirmation{asked: now, addr: src, name: name, priority: priority}
 		p.ask(now, VerifyMaster, event.PeerQuery{Owner: src, Of: name, Interface: p.Interface})
 	}

@@ -85,6 +85,9 @@ type Local struct {
 	Interval   time.Duration // advert_int
 	Ask        bool          // peers are consulted; false with "takeover vrrp"
 	VirtualMAC bool
+	// Leader is the first member of its sync group, or the instance itself, with its configured priority. See Tie.
+	Leader         string
+	LeaderPriority uint8
 }
 
 // Instance is the peer view of one vrrp_instance. The caller keeps Local up to date.
