@@ -122,6 +122,9 @@ func (j *Checker) Check(withS1, withLiveness bool, lastElection time.Duration) (
 	if j.violations[spared] > 0 {
 		j.tally(&r, spared, "released clients")
 	}
+	if j.violations[returned] > 0 {
+		j.tally(&r, returned, "returning members")
+	}
 	if withLiveness {
 		j.checkLiveness(&r)
 	}
