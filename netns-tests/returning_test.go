@@ -15,8 +15,8 @@ const (
 	isolatedAfter = 6 * time.Second
 )
 
-// patientSite returns a pair with more lines in each instance. It adds them once d1 has the VIPs, because they would let
-// chance decide the first election.
+// patientSite returns a pair with more lines in each instance. It adds them once d1 has the VIPs, because
+// they would let chance decide the first election.
 func patientSite(t *testing.T, instance string) *waitingSite {
 	s := queuedWaitingSite(t, waitingConf{}, onRaft)
 	s.begin()
@@ -35,7 +35,8 @@ func (s *waitingSite) block(directors ...string) {
 	s.drops(matches...)
 }
 
-// keeps opens a blocked port, and checks that the owner and its connections stay. The clients use them meanwhile.
+// keeps opens a blocked port, and checks that the owner and its connections stay. The clients use them
+// meanwhile.
 func (s *waitingSite) keeps(owner, returning string, conns []net.Conn, open func()) {
 	s.Helper()
 	open()
@@ -133,7 +134,8 @@ func TestNoSecondOwnerWithoutMulticast(t *testing.T) {
 	}
 }
 
-// After a member's silence, the owner sends segments to its own sockets. They must not make those hold the interface.
+// After a member's silence, the owner sends segments to its own sockets. They must not make those hold the
+// interface.
 func TestInterfaceGoesAfterReview(t *testing.T) {
 	s := queuedWaitingSite(t, waitingConf{cluster: releaseOn}, onRaft)
 	s.begin()

@@ -34,8 +34,8 @@ type Limits struct {
 	// YieldAfterStall makes a MASTER that wakes from a stall yield to any successor, which then keeps
 	// the connections that it accepted. Otherwise priorities decide, as in keepalived.
 	YieldAfterStall bool
-	// Isolated, unless it is 0, is the priority that a MASTER advertises because it reaches no other host. It yields to
-	// any MASTER with a higher one. If another one advertises the same, it waits for a YieldTo.
+	// Isolated, unless it is 0, is the priority that a MASTER advertises because it reaches no other host. It
+	// yields to any MASTER with a higher one. If another one advertises the same, it waits for a YieldTo.
 	Isolated uint8
 }
 

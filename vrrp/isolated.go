@@ -25,8 +25,8 @@ func (i *Instance) setIsolated(priority uint8) {
 // defers reports whether the low priority is in effect.
 func (i *Instance) defers() bool { return i.Advertised() < i.prio }
 
-// yieldOnReturn steps down for a MASTER that may have served meanwhile. A last advert makes that one announce the
-// VIPs. Priority 0 would make the backups of this router take over.
+// yieldOnReturn steps down for a MASTER that may have served meanwhile. A last advert makes that one announce
+// the VIPs. Priority 0 would make the backups of this router take over.
 func (i *Instance) yieldOnReturn(master netip.Addr) {
 	i.sendAdvert()
 	i.stepDown(master, ReasonIsolated,

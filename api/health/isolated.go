@@ -41,8 +41,9 @@ func (s *Status) mergeShut(reports []Report) {
 				"VIPs of %s",
 				fault, s.From, strings.Join(owns, ", ")), s.ownRemedy(reports))
 	} else if len(owns) > 0 && reachesNobody {
-		s.note(v, problem.Isolated, s.From, fmt.Sprintf("%s: no other member answers, and no host on the network of %s. "+
-			"Either they are all down, or the switch port of %[1]s is blocked", s.From, strings.Join(owns, ", ")),
+		s.note(v, problem.Isolated, s.From,
+			fmt.Sprintf("%s: no other member answers, and no host on the network of %s. Either they are all "+
+				"down, or the switch port of %[1]s is blocked", s.From, strings.Join(owns, ", ")),
 			"check the VLAN and the spanning tree state of the switch port of "+s.From)
 	} else if len(owns) > 0 {
 		s.note(v, problem.Isolated, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either they are "+

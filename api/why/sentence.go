@@ -82,8 +82,8 @@ func Sentence(e node.Entry) string {
 		return with("it preempted the owner")
 	case isState(e) && outranked(e):
 		return with("it yielded to another owner")
-	case isState(e) && slices.Contains([]string{"mute", "stall", "master-down", "interface-down", "no-lease", "isolated"},
-		e.Reason):
+	case isState(e) && slices.Contains(
+		[]string{"mute", "stall", "master-down", "interface-down", "no-lease", "isolated"}, e.Reason):
 		return cmp.Or(e.Detail, e.Reason) // the detail explains itself
 	case isState(e):
 		return with(e.Reason)

@@ -288,7 +288,8 @@ func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 func (p *past) reachedNobody(director string, t node.Entry) bool {
 	return slices.ContainsFunc(p.whole, func(e node.Entry) bool {
 		begins := e.Event == node.EventVRRPIsolated && e.To != "over"
-		return begins && e.Node == director && e.Instance == t.Instance && e.Time.Sub(t.Time).Abs() < noticeSpan
+		near := e.Time.Sub(t.Time).Abs() < noticeSpan
+		return begins && near && e.Node == director && e.Instance == t.Instance
 	})
 }
 

@@ -173,8 +173,10 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 	p.states, p.passing = withoutPassing(withoutAdoptions(states), es)
 	states = p.states
 	t, left, old := p.lastMove()
-	if left != nil && t.Reason == "master-down" && t.Facts.Case != vrrp.CaseNoPing && !outranked(*left) &&
-		!slices.Contains([]string{"stall", "no-lease", "mute", "sync-group", "isolated"}, left.Reason) && beginning(es, *left).Time.After(t.Time) {
+	timedOut := t.Reason == "master-down" && t.Facts.Case != vrrp.CaseNoPing
+	explains := left != nil && (outranked(*left) ||
+		slices.Contains([]string{"stall", "no-lease", "mute", "sync-group", "isolated"}, left.Reason))
+	if left != nil && timedOut && !explains && beginning(es, *left).Time.After(t.Time) {
 		left = nil // its adverts had been missing for seconds by then
 	}
 	start := t // the takeover to explain

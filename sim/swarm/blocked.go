@@ -8,7 +8,8 @@ import (
 	"quorate/sim/wire"
 )
 
-// blocked writes a scenario in which directors come back from blocked ports, and none of them may preempt at once.
+// blocked writes a scenario in which directors come back from blocked ports, and none of them may preempt at
+// once.
 type blocked struct {
 	*generator
 	// preempts says that the best director takes the VIP back after preempt_delay.
@@ -18,11 +19,13 @@ type blocked struct {
 	coldWinner string
 }
 
-// blockedPorts generates a scenario for S12. Where the outcome is certain, it also checks the owner and the client.
+// blockedPorts generates a scenario for S12. Where the outcome is certain, it also checks the owner and the
+// client.
 func blockedPorts(seed uint64) string {
 	g := blocked{generator: &generator{writer: writer{dice: wire.NewStream(seed, "returning/scenario")}}}
 	g.nodes = []string{"d1", "d2", "d3"}[:2+g.below(2)]
-	fmt.Fprintf(&g.b, "# Random scenario (seed %d). Checks that a director that returns does no harm.\n", seed)
+	fmt.Fprintf(&g.b, "# Random scenario (seed %d). Checks that a director that returns does no harm.\n",
+		seed)
 	const ranked = "@d1 priority 150\n    @d2 priority 100\n    @d3 priority 50\n    "
 	world := fmt.Sprintf("world nodes=(%s) client=c1 seed=%d%s", strings.Join(g.nodes, ","), seed,
 		[]string{"", " shuffle"}[g.below(2)])
@@ -42,14 +45,15 @@ func blockedPorts(seed uint64) string {
 	if g.leased = len(g.nodes) == 3 && g.below(4) == 0; g.leased {
 		more = "cluster {\n    takeover quorum\n}"
 	} else if g.below(4) == 0 {
-		more = instance(2, election) + "vrrp_sync_group G {\n    group {\n        VI_1\n        VI_2\n    }\n}"
+		more = instance(2, election) +
+			"vrrp_sync_group G {\n    group {\n        VI_1\n        VI_2\n    }\n}"
 	}
 	g.say("push\n%s%s%s", serviceScript, instance(1, election), more)
 	g.run(6 * time.Second)
 	g.say("load c1 10.0.0.100 every=100ms")
 	g.run(8 * time.Second)
-	kinds := []func(){g.bootBlocked, g.plugBlocked, g.cutOff, g.cutOff, g.switchReboots, g.withoutMulticast, g.deafOwner,
-		g.brieflyCutOff, g.lossyReturn, g.coldStart}
+	kinds := []func(){g.bootBlocked, g.plugBlocked, g.cutOff, g.cutOff, g.switchReboots,
+		g.withoutMulticast, g.deafOwner, g.brieflyCutOff, g.lossyReturn, g.coldStart}
 	if g.leased { // the other faults can cost the quorum
 		kinds = kinds[:3]
 	}
@@ -65,7 +69,8 @@ func blockedPorts(seed uint64) string {
 const serviceScript = "vrrp_script service {\n    script \"/bin/true\"\n}\n"
 
 func instance(n int, election string) string {
-	return fmt.Sprintf("vrrp_instance VI_%d {\n    interface eth0\n    version 3\n    virtual_router_id 5%[1]d\n    %s\n"+
+	return fmt.Sprintf("vrrp_instance VI_%d {\n    interface eth0\n    version 3\n"+
+		"    virtual_router_id 5%[1]d\n    %s\n"+
 		"    virtual_ipaddress {\n        10.0.0.%d\n    }\n    track_script {\n        service\n    }\n}\n",
 		n, election, 99+n)
 }
@@ -77,7 +82,8 @@ func (g blocked) balancer(world, election string) {
 		"    real_server 10.0.0.221 80 {\n    }\n}", serviceScript, instance(1, election))
 	g.run(g.between(6*time.Second, 7*time.Second))
 	block := g.between(12*time.Second, 30*time.Second)
-	if steps := [][]string{nil, {"crash d1", "start d1"}, {"nic d1 down", "nic d1 up"}}[g.below(3)]; steps != nil {
+	steps := [][]string{nil, {"crash d1", "start d1"}, {"nic d1 down", "nic d1 up"}}[g.below(3)]
+	if steps != nil {
 		g.say("%s", steps[0])
 		g.run(5 * time.Second)
 		g.say("stp %v", block)
@@ -99,7 +105,8 @@ func (g blocked) between(least, most time.Duration) time.Duration {
 
 func (g blocked) some() string { return g.nodes[g.below(len(g.nodes))] }
 
-// opens runs until a blocked port opens, and on. Multicast may take longer than the rest, in either direction.
+// opens runs until a blocked port opens, and on. Multicast may take longer than the rest, in either
+// direction.
 func (g blocked) opens(node string, in time.Duration) {
 	g.run(in - 100*time.Millisecond)
 	if lag := []string{"", "", "%[1]s>* *>%[1]s", "*>%s", "%s>*"}[g.below(5)]; lag != "" {
@@ -162,7 +169,8 @@ func (g blocked) lossyReturn() {
 
 // switchReboots blocks all ports, and opens them within a few seconds. The owner keeps the VIP.
 func (g blocked) switchReboots() {
-	block, spread := g.between(10*time.Second, 20*time.Second), []time.Duration{time.Second / 4, 6 * time.Second}[g.below(2)]
+	block := g.between(10*time.Second, 20*time.Second)
+	spread := []time.Duration{time.Second / 4, 6 * time.Second}[g.below(2)]
 	node := g.some()
 	for _, exit := range []int{1, 0} { // the others hand the VIP to it
 		for _, other := range g.nodes {
@@ -181,7 +189,8 @@ func (g blocked) switchReboots() {
 	}
 }
 
-// coldStart boots all directors behind blocked ports. None has served, and one must keep the VIP when they open.
+// coldStart boots all directors behind blocked ports. None has served, and one must keep the VIP when they
+// open.
 func (g blocked) coldStart() {
 	all, block := strings.Join(g.nodes, " "), g.between(8*time.Second, 12*time.Second)
 	g.say("crash %s", all)
@@ -212,7 +221,8 @@ func (g blocked) withoutMulticast() {
 	}
 }
 
-// deafOwner is a wrong verdict of isolation: the adverts arrive, so no backup may react to their low priority.
+// deafOwner is a wrong verdict of isolation: the adverts arrive, so no backup may react to their low
+// priority.
 func (g blocked) deafOwner() {
 	g.say("cut *>@10.0.0.100 proto=arp")
 	g.run(g.between(5*time.Second, 40*time.Second))

@@ -7,16 +7,17 @@ import (
 )
 
 const (
-	// Requests on all interfaces together are askEvery apart, and askSilentEvery once none is in doubt. Switches limit
-	// the rate of ARP, often to 15 frames a second.
+	// Requests on all interfaces together are askEvery apart, and askSilentEvery once none is in doubt.
+	// Switches limit the rate of ARP, often to 15 frames a second.
 	askEvery, askSilentEvery = 200 * time.Millisecond, 500 * time.Millisecond
-	// silentAfter unanswered requests in a row fit between an overdue advert and the takeover, with default timers.
+	// silentAfter unanswered requests in a row fit between an overdue advert and the takeover, with default
+	// timers.
 	silentAfter = 7
-	// A silence of up to briefSilence may only mean that no neighbour was known until the first clients came. Each other
-	// director is then asked returnTries times, and no longer waited for.
+	// A silence of up to briefSilence may only mean that no neighbour was known until the first clients came.
+	// Each other director is then asked returnTries times, and no longer waited for.
 	briefSilence, returnTries = 5 * time.Second, 3
-	// returnLimit is how much later another director's port may open. Its adverts may lag as long behind its ARP replies,
-	// because a switch has to learn the multicast groups.
+	// returnLimit is how much later another director's port may open. Its adverts may lag as long behind its
+	// ARP replies, because a switch has to learn the multicast groups.
 	returnLimit = 10 * time.Second
 )
 
@@ -35,8 +36,8 @@ const (
 // Ask is a request to one neighbour. The driver reports an answer, and also a request that it could not send.
 type Ask struct {
 	Interface string
-	// Addr, if invalid, leaves the choice to the driver. It takes the Turn-th of the hosts that the kernel knows on the
-	// interface, modulo their number. Gateways come first.
+	// Addr, if invalid, leaves the choice to the driver. It takes the Turn-th of the hosts that the kernel
+	// knows on the interface, modulo their number. Gateways come first.
 	Addr netip.Addr
 	Turn int
 }
@@ -75,8 +76,8 @@ func (m *Monitor) set(l *link, s State) {
 	}
 }
 
-// Check makes the Monitor ask on an interface until a host answers. directors are the addresses of the other directors
-// on that link.
+// Check makes the Monitor ask on an interface until a host answers. directors are the addresses of the other
+// directors on that link.
 func (m *Monitor) Check(now time.Duration, name string, directors []netip.Addr) {
 	l := m.link(name)
 	if l == nil {

@@ -58,13 +58,15 @@ func TestStates(t *testing.T) {
 	blocked := phase{only(), 1500 * time.Millisecond, Silent}
 	for name, phases := range map[string][]phase{
 		"a gateway is enough": {{only(gateway), 300 * time.Millisecond, Connected}},
-		"a short gap":         {{only(), time.Second, Doubted}, {only(director), 500 * time.Millisecond, Connected}},
-		"a lone survivor":     {blocked, {only(gateway), 2 * time.Second, Connected}},
+		"a short gap": {{only(), time.Second, Doubted},
+			{only(director), 500 * time.Millisecond, Connected}},
+		"a lone survivor": {blocked, {only(gateway), 2 * time.Second, Connected}},
 		"another owner may be": {blocked, {only(director, gateway), returnLimit, Meeting},
 			{only(), 2 * time.Second, Connected}},
 		"its port opens later": {{only(), time.Minute, Silent}, {only(gateway), 5 * time.Second, Returning},
 			{only(director), returnLimit, Meeting}},
-		"it stays away": {{only(), time.Minute, Silent}, {only(gateway), returnLimit + 2*time.Second, Connected}},
+		"it stays away": {{only(), time.Minute, Silent},
+			{only(gateway), returnLimit + 2*time.Second, Connected}},
 	} {
 		b := &bench{now: time.Minute}
 		b.Check(b.now, "eth0", []netip.Addr{director})

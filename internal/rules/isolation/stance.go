@@ -24,8 +24,8 @@ func StanceOf(c *config.Instance) Stance {
 	return Stance{uint8(c.Priority.V), c.NoPreempt.V || c.PreemptDelay.V > 0 || c.PreemptBelow.V != 0}
 }
 
-// Immediate reports whether the best of some directors always preempts the others without delay. It would take the VIP
-// back right after yielding it, so a low priority would only add two transitions.
+// Immediate reports whether the best of some directors always preempts the others without delay. It would
+// take the VIP back right after yielding it, so a low priority would only add two transitions.
 func Immediate(all []Stance) bool {
 	var taken [256]bool
 	for _, s := range all {

@@ -131,8 +131,8 @@ func (c *listCopy) clientsOf(v *vip) iter.Seq[Conn] {
 
 func (v *vip) mayRelease(c Conn) bool { return v.serves(c.port) && isRemote(c) }
 
-// isRemote reports whether another host can reach the client. One with the VIP as its address ran on the former
-// owner, which closes both ends.
+// isRemote reports whether another host can reach the client. One with the VIP as its address ran on the
+// former owner, which closes both ends.
 func isRemote(c Conn) bool {
 	a := c.Client().Addr()
 	return a != c.VIP() && (a.IsGlobalUnicast() || a.Is4() && a.IsLinkLocalUnicast())

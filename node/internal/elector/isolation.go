@@ -14,8 +14,8 @@ import (
 	"quorate/vrrp"
 )
 
-// routineEvery spaces an owner's checks that it still reaches a host. They go with its adverts, which saves a wake-up,
-// and take turns among the interfaces.
+// routineEvery spaces an owner's checks that it still reaches a host. They go with its adverts, which saves a
+// wake-up, and take turns among the interfaces.
 const routineEvery = 900 * time.Millisecond
 
 // neighbours is the director's part of package isolation.
@@ -62,7 +62,9 @@ func (i *instance) isolation(e *Elector) policy.Isolation {
 	}
 	for _, m := range i.movesWith() {
 		lost := int(m.best) - int(m.m.Priority())
-		outranks := func(n event.Neighbour) bool { return int(n.Stances[m.cfg.Name].Priority) > m.cfg.Priority.V-lost }
+		outranks := func(n event.Neighbour) bool {
+			return int(n.Stances[m.cfg.Name].Priority) > m.cfg.Priority.V-lost
+		}
 		in.Incumbent = in.Incumbent || m.isolated.incumbent
 		in.Weakened = in.Weakened || lost > 0 && slices.ContainsFunc(e.peers.Members, outranks)
 	}
@@ -75,13 +77,15 @@ func (i *instance) notifiesBackup() bool {
 	return inGroup || hasFifo(i.global) || cmp.Or(i.cfg.NotifyBackup, i.cfg.Notify) != nil
 }
 
-// truePriority returns the priority of a member whose advert says that it is isolated. Any other priority is returned
-// as it is. If weights can explain the low priority, the owner may be failing, and only its own answer counts.
+// truePriority returns the priority of a member whose advert says that it is isolated. Any other priority is
+// returned as it is. If weights can explain the low priority, the owner may be failing, and only its own
+// answer counts.
 func (i *instance) truePriority(e *Elector, src netip.Addr, advertised uint8) uint8 {
 	if advertised != isolation.Newcomer && advertised != isolation.Incumbent {
 		return advertised
 	}
-	if configured := e.peers.Members.Stance(src, i.cfg.Name).Priority; int(configured)-i.mostLost() > int(advertised) {
+	configured := e.peers.Members.Stance(src, i.cfg.Name).Priority
+	if int(configured)-i.mostLost() > int(advertised) {
 		return configured
 	}
 	if a := i.isolated.answer; a.Master == src && e.now-i.isolated.answeredAt < i.m.MasterDownInterval() {
@@ -108,8 +112,9 @@ func (i *instance) askTruePriority(e *Elector, src netip.Addr, advertised uint8)
 	}
 }
 
-// watchesLink reports whether the instance needs to know if its interface reaches other hosts. With notify scripts, that is
-// so only after a start or a fault: a cut must not run a script on a director where keepalived would run none.
+// watchesLink reports whether the instance needs to know if its interface reaches other hosts. With notify
+// scripts, that is so only after a start or a fault: a cut must not run a script on a director where
+// keepalived would run none.
 func (i *instance) watchesLink() bool {
 	if elects := i.m.State() == vrrp.Master || i.m.State() == vrrp.Backup; !i.isolated.watched || !elects {
 		return false
@@ -133,8 +138,8 @@ func (i *instance) checkLink(e *Elector) {
 	}
 }
 
-// linkCheckTime returns when a backup asks for hosts: once, after one and a half missed adverts. It then knows which
-// priority its first advert must have.
+// linkCheckTime returns when a backup asks for hosts: once, after one and a half missed adverts. It then
+// knows which priority its first advert must have.
 func (i *instance) linkCheckTime() time.Duration {
 	heard := max(i.isolated.met, i.last.at)
 	if i.m.State() != vrrp.Backup || i.isolated.checked > heard || !i.watchesLink() {
@@ -238,8 +243,8 @@ func (i *instance) breakTie(e *Elector, src netip.Addr, advertised uint8) {
 	}
 }
 
-// expectReturn has a MASTER announce once more after the advert of an isolated one. Until that one has removed
-// the VIPs, its packets can undo the first announcement.
+// expectReturn has a MASTER announce once more after the advert of an isolated one. Until that one has
+// removed the VIPs, its packets can undo the first announcement.
 func (i *instance) expectReturn(e *Elector, priority uint8) {
 	const removal = 250 * time.Millisecond
 	isLow := priority != vrrp.PriorityStop && priority <= isolation.Incumbent
@@ -286,8 +291,8 @@ func (e *Elector) askNeighbours() {
 	}
 }
 
-// isIsolated implements policy.Isolation.Is. In a sync group it must hold for all members, because one working
-// interface is enough to prevent a second owner.
+// isIsolated implements policy.Isolation.Is. In a sync group it must hold for all members, because one
+// working interface is enough to prevent a second owner.
 func (i *instance) isIsolated(e *Elector) bool {
 	return !slices.ContainsFunc(i.movesWith(), func(m *instance) bool {
 		state, since := e.neighbours.monitor.State(m.cfg.Interface.V)
@@ -312,7 +317,8 @@ func (i *instance) reachesNobody(e *Elector) (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPIsolated, Subject: i.cfg.Name, Remark: true,
 		SinceAt: i.isolated.since,
-		Text: fmt.Sprintf("no host answers this director on %s. It holds the VIPs, but advertises priority %d, and "+
-			"will yield to an owner that has served meanwhile", i.cfg.Interface.V, i.m.Advertised()),
-		Todo: "if other hosts on that network are up, check the switch port's VLAN and spanning tree state"}, true
+		Text: fmt.Sprintf("no host answers this director on %s. It holds the VIPs, but advertises priority "+
+			"%d, and will yield to an owner that has served meanwhile", i.cfg.Interface.V, i.m.Advertised()),
+		Todo: "if other hosts on that network are up, check the switch port's VLAN and spanning tree state",
+	}, true
 }

@@ -32,8 +32,9 @@ func (i *instance) emitSuppression(e *Elector, a event.SuppressResets) {
 	e.emit(a)
 }
 
-// spareOthersClients follows each advert of an isolated master. When its port opens, a packet from the VIP can draw the
-// clients of the true owner here for a moment. A new master does not suppress resets yet: its clients may be arriving.
+// spareOthersClients follows each advert of an isolated master. When its port opens, a packet from the VIP
+// can draw the clients of the true owner here for a moment. A new master does not suppress resets yet: its
+// clients may be arriving.
 func (i *instance) spareOthersClients(e *Elector) {
 	const margin = 1500 * time.Millisecond
 	isNew := e.now-i.m.Since() < 2*i.cfg.AdvertInt.V && i.m.LastReason() != vrrp.ReasonStartup

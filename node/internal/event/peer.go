@@ -69,9 +69,9 @@ type AskSegment struct {
 	Addr      netip.Addr
 }
 
-// AskNeighbour sends an ARP request or a neighbour solicitation from one of the host's own addresses. A reply arrives as
-// Answered. So does a request that the driver cannot send, but without Addr. Only an Elector whose Neighbours have
-// Stances asks.
+// AskNeighbour sends an ARP request or a neighbour solicitation from one of the host's own addresses. A reply
+// arrives as Answered. So does a request that the driver cannot send, but without Addr. Only an Elector whose
+// Neighbours have Stances asks.
 type AskNeighbour isolation.Ask
 
 // ARPObservation is a host that was seen with a VIP: how long ago it announced the VIP, and how long ago

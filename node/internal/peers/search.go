@@ -7,8 +7,8 @@ import (
 	"quorate/vrrp"
 )
 
-// search is the wait of a new backup for its first advert. A switch may drop them all, and the backup would then become
-// a second master. It asks several times, because the connections to the members may be new too.
+// search is the wait of a new backup for its first advert. A switch may drop them all, and the backup would
+// then become a second master. It asks several times, because the connections to the members may be new too.
 type search struct{ next, until time.Duration }
 
 // Listen begins the search, after a start or a fault.

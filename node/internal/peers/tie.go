@@ -18,10 +18,12 @@ func (m Members) Stance(src netip.Addr, instance string) (s isolation.Stance) {
 	return s
 }
 
-// Tie reports whether this master and another one are isolated, and advertise the same low priority. The lower configured
-// priority loses then. The winner keeps its low priority, because a third director may have served.
+// Tie reports whether this master and another one are isolated, and advertise the same low priority. The
+// lower configured priority loses then. The winner keeps its low priority, because a third director may have
+// served.
 func (p *Instance) Tie(src netip.Addr, advertised uint8) (tied, loses bool) {
-	if p.router.State() != vrrp.Master || advertised != p.router.Advertised() || advertised == p.router.Priority() {
+	own := p.router.Advertised()
+	if p.router.State() != vrrp.Master || advertised != own || own == p.router.Priority() {
 		return false, false
 	}
 	theirs := p.view.Members.Stance(src, p.Leader).Priority

@@ -85,7 +85,8 @@ type Local struct {
 	Interval   time.Duration // advert_int
 	Ask        bool          // peers are consulted; false with "takeover vrrp"
 	VirtualMAC bool
-	// Leader is the first member of its sync group, or the instance itself, with its configured priority. See Tie.
+	// Leader is the first member of its sync group, or the instance itself, with its configured priority. See
+	// Tie.
 	Leader         string
 	LeaderPriority uint8
 }

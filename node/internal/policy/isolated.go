@@ -6,17 +6,19 @@ import (
 	"quorate/vrrp"
 )
 
-// Isolation is what is known of the hosts that a director reaches, for a whole sync group. See package isolation.
+// Isolation is what is known of the hosts that a director reaches, for a whole sync group. See package
+// isolation.
 type Isolation struct {
 	Is        bool // it has reached no host for so long that another director may have taken over
 	Incumbent bool // it was the last owner that it knows of
 	Weakened  bool // failed checks have put it behind another director
-	// Owner says that the owner advertises the priority of an isolated MASTER, and would otherwise outrank this one.
+	// Owner says that the owner advertises the priority of an isolated MASTER, and would otherwise outrank
+	// this one.
 	Owner bool
 }
 
-// yieldsOnReturn reports whether an isolated master is to leave the VIP to another one. It does so only if the
-// ordinary rules may then keep it from preempting.
+// yieldsOnReturn reports whether an isolated master is to leave the VIP to another one. It does so only if
+// the ordinary rules may then keep it from preempting.
 func (in *Input) yieldsOnReturn() bool {
 	s, own := &in.Settings, &in.Contest.Own
 	if !s.KnowsAll || !s.AskPeers || s.Priority == vrrp.PriorityOwner {

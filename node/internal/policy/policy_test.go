@@ -328,14 +328,15 @@ func TestPrecedence(t *testing.T) {
 		// 11. A master that reaches no host.
 		{"it lowers its priority", []fact{master, isolated}, "advertise 2"},
 		{"less so if it has served", []fact{master, isolated, incumbent}, "advertise 3"},
-		{"a failed check over that", []fact{master, isolated, incumbent, func(in *Input) { in.Isolation.Weakened = true }},
-			"advertise 1"},
+		{"a failed check over that", []fact{master, isolated, incumbent,
+			func(in *Input) { in.Isolation.Weakened = true }}, "advertise 1"},
 		{"not if it would preempt at once", []fact{master, isolated, immediate}, ""},
 		{"connection sync delays that", []fact{master, isolated, immediate,
 			func(in *Input) { in.Contest.Own.Sync = fitness.Confirmed }}, "advertise 2"},
 		{"not with plain VRRP", []fact{master, isolated, plainVRRP}, ""},
 		{"not as the address owner", []fact{master, isolated, addressOwner}, "priority 255"},
-		{"not beside an older release", []fact{master, isolated, func(in *Input) { in.Settings.KnowsAll = false }}, ""},
+		{"not beside an older release", []fact{master, isolated,
+			func(in *Input) { in.Settings.KnowsAll = false }}, ""},
 		{"its backup does not preempt", []fact{func(in *Input) { in.Isolation.Owner = true }},
 			"no preempt: the owner has lowered its priority only because it reaches no other host"},
 	} {

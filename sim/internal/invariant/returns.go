@@ -11,8 +11,8 @@ import (
 	"quorate/vrrp"
 )
 
-// S12: a member that may not preempt takes no VIP from a serving member when it returns from isolation, boots or leaves
-// FAULT. The facts about the network are sampled with each advert.
+// S12: a member that may not preempt takes no VIP from a serving member when it returns from isolation, boots
+// or leaves FAULT. The facts about the network are sampled with each advert.
 
 const (
 	// evidentAfter is how long a state of the network must have lasted until a director has to know of it.
@@ -88,7 +88,8 @@ func (j *Checker) sampleElection(h *Host, iface string, p vrrp.Packet) {
 		if o == h || segment >= o.Segments() {
 			continue
 		}
-		alone = alone && !h.Reaches(o.View, segment, wire.ClassARP) && !h.Reaches(o.View, segment, wire.ClassVRRP)
+		alone = alone && !h.Reaches(o.View, segment, wire.ClassARP) &&
+			!h.Reaches(o.View, segment, wire.ClassVRRP)
 		known := h.Neighbour(segment, o.OwnAddrs(segment)[0].Addr()).Valid
 		serving = serving || !o.Director && known && passes(h, o, segment, wire.ClassARP)
 		if o.Director && e.confirmable[o] == nil {
@@ -114,20 +115,22 @@ func (j *Checker) checkReturn(h *Host, en node.Entry) {
 			continue
 		}
 		if other.NoPreempt.V && j.lostToReturned(h, o, own, en) {
-			j.violate(returned, "%s has taken %s from %s after it had reached no host", o.Name(), own.Name, h.Name())
+			j.violate(returned, "%s has taken %s from %s after it had reached no host",
+				o.Name(), own.Name, h.Name())
 		}
 		if own.NoPreempt.V && j.ignoredOwner(h, o, own, en) {
-			j.violate(returned, "%s has become a second owner of %s, although %s confirms the first", h.Name(),
-				own.Name, o.Name())
+			j.violate(returned, "%s has become a second owner of %s, although %s confirms the first",
+				h.Name(), own.Name, o.Name())
 		}
 	}
 }
 
-// lostToReturned reports whether h, which has served for a while, has stepped down for a director that was isolated
-// meanwhile. With notify scripts, a cut changes no priority.
+// lostToReturned reports whether h, which has served for a while, has stepped down for a director that was
+// isolated meanwhile. With notify scripts, a cut changes no priority.
 func (j *Checker) lostToReturned(h, o *Host, in *config.Instance, en node.Entry) bool {
 	ours, theirs, now := h.elections[in.Name], o.elections[in.Name], j.world.Now()
-	outranked := en.Reason == vrrp.ReasonHigherPriority.String() || en.Reason == vrrp.ReasonHigherAddress.String()
+	outranked := en.Reason == vrrp.ReasonHigherPriority.String() ||
+		en.Reason == vrrp.ReasonHigherAddress.String()
 	if ours == nil || theirs == nil || !outranked || !o.sendsFrom(en.Facts.Peer) {
 		return false
 	}
@@ -136,7 +139,8 @@ func (j *Checker) lostToReturned(h, o *Host, in *config.Instance, en node.Entry)
 	return served && !scripted && theirs.alone.lasted(now, evidentAfter)
 }
 
-// ignoredOwner reports whether h has taken over without having heard a master, although it could ask o, which is one.
+// ignoredOwner reports whether h has taken over without having heard a master, although it could ask o, which
+// is one.
 func (j *Checker) ignoredOwner(h, o *Host, in *config.Instance, en node.Entry) bool {
 	theirs := o.elections[in.Name]
 	fromNobody := en.Reason == vrrp.ReasonMasterDown.String() && !en.Facts.Peer.IsValid()

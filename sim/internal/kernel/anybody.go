@@ -21,7 +21,8 @@ func (k *Kernel) KnownHosts(n *NIC) (hosts []netip.Addr) {
 	return hosts
 }
 
-// Solicit sends an ARP request past the neighbour table, and calls answered if a reply arrives before the next one.
+// Solicit sends an ARP request past the neighbour table, and calls answered if a reply arrives before the
+// next one.
 func (k *Kernel) Solicit(n *NIC, a netip.Addr, answered func()) {
 	n.solicited, n.answered = a, answered
 	to := wire.Broadcast

@@ -35,7 +35,8 @@ type witness struct {
 // Link is the interface to ask on.
 type Link struct {
 	net.Interface
-	// Own are its addresses without the VIPs. A request updates the receiver's cache, so it must not come from a VIP.
+	// Own are its addresses without the VIPs. A request updates the receiver's cache, so it must not come
+	// from a VIP.
 	Own   []netip.Prefix
 	IsVIP func(netip.Addr) bool
 }
@@ -53,7 +54,8 @@ func (c *Caller) Ask(l Link, a isolation.Ask) (host netip.Addr, answered bool) {
 		}
 		host = known[a.Turn%len(known)]
 	}
-	q := Question{Link: &l.Interface, From: l.sourceFor(host), To: host, MACs: [][6]byte{{}}, Timeout: answerWait}
+	q := Question{Link: &l.Interface, From: l.sourceFor(host), To: host, MACs: [][6]byte{{}},
+		Timeout: answerWait}
 	if !q.From.IsValid() {
 		return host, false
 	}
@@ -70,8 +72,8 @@ func (c *Caller) Ask(l Link, a isolation.Ask) (host netip.Addr, answered bool) {
 	return host, len(senders) > 0
 }
 
-// knownHosts returns the gateways on a link, and then its neighbours, the last confirmed first. Those of the link's
-// macvlans count too. static says that a gateway has a permanent entry, as on networks without ARP.
+// knownHosts returns the gateways on a link, and then its neighbours, the last confirmed first. Those of the
+// link's macvlans count too. static says that a gateway has a permanent entry, as on networks without ARP.
 func knownHosts(link netlink.Link, isVIP func(netip.Addr) bool) (hosts []netip.Addr, static bool) {
 	add := func(ip net.IP) {
 		a, _ := netip.AddrFromSlice(ip)
@@ -84,7 +86,8 @@ func knownHosts(link netlink.Link, isVIP func(netip.Addr) bool) (hosts []netip.A
 	// After an error, the other hosts take the turn.
 	index := link.Attrs().Index
 	routes, _ := netlink.RouteListFiltered(netlink.FAMILY_ALL,
-		&netlink.Route{LinkIndex: index, Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE)
+		&netlink.Route{LinkIndex: index, Table: unix.RT_TABLE_UNSPEC},
+		netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE)
 	for _, r := range routes {
 		add(r.Gw)
 	}
@@ -97,7 +100,8 @@ func knownHosts(link netlink.Link, isVIP func(netip.Addr) bool) (hosts []netip.A
 		}
 	}
 	entries, _ := netlink.NeighList(0, netlink.FAMILY_ALL)
-	slices.SortStableFunc(entries, func(a, b netlink.Neigh) int { return cmp.Compare(a.Confirmed, b.Confirmed) })
+	slices.SortStableFunc(entries,
+		func(a, b netlink.Neigh) int { return cmp.Compare(a.Confirmed, b.Confirmed) })
 	for _, n := range entries {
 		if onLink[n.LinkIndex] && n.State&netlink.NUD_NOARP == 0 {
 			add(n.IP)

@@ -38,8 +38,8 @@ func NewSender() (*Sender, error) {
 	s.ip4, errs[0] = open(unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_RAW)
 	s.frames, errs[1] = open(unix.AF_PACKET, unix.SOCK_DGRAM, 0)
 	s.hops, errs[2] = newHops()
-	// With IPPROTO_RAW, Linux makes a route for each IPv6 packet. A local socket that receives one keeps that route, and
-	// its interface cannot be deleted until the socket closes.
+	// With IPPROTO_RAW, Linux makes a route for each IPv6 packet. A local socket that receives one keeps that
+	// route, and its interface cannot be deleted until the socket closes.
 	s.ip6, _ = open(unix.AF_INET6, unix.SOCK_RAW, unix.IPPROTO_TCP) // without IPv6 there are no such clients
 	_ = frame.Attach(s.ip6, []bpf.Instruction{bpf.RetConstant{}})
 	_ = unix.SetsockoptInt(s.ip6, unix.SOL_IPV6, unix.IPV6_FREEBIND, 1)
