@@ -262,7 +262,8 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 	consider(e.sync.deadline())
 	consider(e.host.net.Deadline())
 	consider(e.fence.deadline())
-	consider(e.neighbours.monitor.Deadline())
+	askAt, asks := e.neighbours.monitor.Deadline()
+	consider(max(askAt, e.now), asks) // a deadline in the past would make the driver report a stall
 	for _, c := range e.peers.Contacts() {
 		consider(c.Deadline(), true)
 	}
