@@ -22,6 +22,11 @@ func TestVIPProbe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	go func() { // a listener that left the certificate check in its queue would be a hung program
+		for conn, err := six.Accept(); err == nil; conn, err = six.Accept() {
+			_ = conn.Close()
+		}
+	}()
 	w.dropPort("d1", "80")
 	// About as strict as "ufw limit".
 	w.sh("d1", "nft 'table inet ufw { chain in { type filter hook input priority -1; tcp dport 80 "+
