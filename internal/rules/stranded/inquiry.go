@@ -168,8 +168,8 @@ func (m *Machine) startSeek() {
 	}
 }
 
-// await adds the clients of a copy to the inquiry. A release that began while their director was heard is
-// taken back.
+// await adds the clients of a copy to the inquiry. It cancels a release that began while their director
+// was heard.
 func (m *Machine) await(c *listCopy, e *entry, v *vip) {
 	m.withdraw(c, v)
 	known := map[netip.Addr]bool{}
