@@ -13,7 +13,7 @@ import (
 )
 
 // nfpm makes the packages. It is run as a program, of this version, so that quorate's own module
-// has nothing to do with package formats.
+// does not need its many dependencies.
 const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.43.0"
 
 const maintainer = "The quorate maintainers <maintainers@quorate.invalid>"
@@ -56,13 +56,9 @@ func (r *release) rpm(arch string, tree []file) error {
 	return r.pack(arch, tree, "rpm", fields{
 		"license": "Apache-2.0",
 		"depends": []string{"/bin/sh"},
-		"rpm":     rpmFields(summary),
+		"rpm": fields{"summary": summary, "buildhost": "localhost", "packager": maintainer,
+			"compression": compression + ":6"}, // the default of 9 takes several times as long
 	})
-}
-
-func rpmFields(summary string) fields {
-	return fields{"summary": summary, "buildhost": "localhost", "packager": maintainer,
-		"compression": compression + ":6"} // the default of 9 takes several times as long
 }
 
 // pack makes the package quorate.

@@ -46,6 +46,7 @@ func (r *release) sharedFiles(stage, native string) (all []file, err error) {
 		"deploy/quorate-scripts.service": "/usr/lib/systemd/system/",
 		"deploy/net-namespace.conf":      "/usr/share/quorate/",
 		"deploy/package/divert":          "/usr/share/quorate/",
+		"deploy/package/guard":           "/usr/share/quorate/",
 		"deploy/package/switch":          "/usr/share/quorate/",
 		"deploy/package/hand-back":       "/usr/share/quorate/",
 		"deploy/package/*.service":       "/usr/share/quorate/",
