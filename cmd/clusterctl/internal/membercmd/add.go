@@ -1,6 +1,7 @@
 package membercmd
 
 import (
+	"cmp"
 	"io"
 
 	"al.essio.dev/pkg/shellescape"
@@ -11,6 +12,8 @@ import (
 	"quorate/cluster"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/program/console"
+	"quorate/internal/program/dropin"
+	"quorate/node/host/statedir"
 )
 
 func memberAddCmd(c *cli.Session) *cobra.Command {
@@ -65,12 +68,22 @@ command. The token is not tied to them: any host can use it, once.`,
 			}{t, command}, func(w io.Writer) {
 				console.Say(w, "on the new host:\n  %s\nenter this token when asked (valid until %s):\n  %s\n",
 					command, t.Expires.Format(expiryLayout), t.Token)
+				if !m.Witness {
+					advisePackage(c, w)
+				}
 			})
 		}}
 	cmd.Flags().StringVar(&m.Address, "address", "", "`IP[:PORT]` at which the other members reach the new host")
 	cmd.Flags().BoolVar(&m.Witness, "witness", false, "print the command for a witness, which only votes")
 	console.DurationVar(cmd.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long the token is valid")
 	return cmd
+}
+
+// advisePackage tells the user to give a new director the package on which this host's scripts may rely.
+func advisePackage(c *cli.Session, w io.Writer) {
+	if c.Context == "" && dropin.Follows(cmp.Or(api.StateDirInUse(c.Socket), statedir.Default)) != "" {
+		console.Say(w, "this host has the package quorate-keepalived; install it on the new host too\n")
+	}
 }
 
 // adviseReplacement says how a new host gets the name or address of a member.

@@ -147,6 +147,7 @@ The new host can reuse OLD's name and address.`,
 					"asked (valid until %s):\n  %s\n",
 					shellescape.Quote(req.Replaces), t.Expires.Format(expiryLayout), t.Token)
 				console.Say(w, "the old %s is removed when the new host joins\n", req.Replaces)
+				advisePackage(c, w)
 			})
 		}}
 	console.DurationVar(cmd.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long the token is valid")

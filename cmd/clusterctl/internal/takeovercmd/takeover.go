@@ -236,12 +236,13 @@ func (h *handover) remedy(why error) string {
 	case ownFile == k.File:
 		return editedFileHint(k)
 	}
-	change := "with clusterctl edit"
+	change, instead := "with clusterctl edit", ". If only the cluster's settings count, end keepalived instead, "+
+		"which can interrupt its VIPs: "+yieldCommand(k)
 	if ownFile != "" {
-		change = "in " + ownFile + ", and reload clusterd"
+		change, instead = "in "+ownFile+", and reload clusterd", ""
 	}
 	return "give clusterd keepalived's settings " + change + ". Or change " + k.File + " and reload " +
-		"keepalived, on all routers if they must agree on the setting. Then repeat the command"
+		"keepalived, on all routers if they must agree on the setting. Then repeat the command" + instead
 }
 
 // awaitNoticed waits until clusterd has seen keepalived end. Until then, it would leave its VIPs when it stops,
