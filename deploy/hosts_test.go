@@ -2,6 +2,8 @@ package deploy
 
 import (
 	"bufio"
+	"fmt"
+	"io"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -17,6 +19,9 @@ type hosts struct {
 	*testing.T
 	dir   string
 	token string // the join token that was printed last
+
+	requests io.Writer // to hosts.sh
+	replies  *bufio.Reader
 }
 
 // freshHosts boots hosts, each given as NAME=ADDRESS, that end with the test.
@@ -44,16 +49,34 @@ func freshHosts(t *testing.T, list ...string) *hosts {
 			t.Error(err)
 		}
 	})
-	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
-		t.Fatalf("hosts.sh: %q, %v", line, err)
-	}
+	h.requests, h.replies = in, bufio.NewReader(out)
+	h.awaitReady()
 	return h
+}
+
+func (h *hosts) awaitReady() {
+	h.Helper()
+	if line, err := h.replies.ReadString('\n'); line != "ready\n" {
+		h.Fatalf("hosts.sh: %q, %v", line, err)
+	}
+}
+
+// operate handles the machines themselves, with the requests that hosts.sh lists.
+func (h *hosts) operate(requests ...string) {
+	h.Helper()
+	for _, request := range requests {
+		h.Log("        ", request)
+		if _, err := fmt.Fprintln(h.requests, request); err != nil {
+			h.Fatal(err)
+		}
+		h.awaitReady()
+	}
 }
 
 // provide copies the scripts of testdata into root's home, and the packages of releases into directories there.
 func (h *hosts) provide(releases map[string]string) {
 	h.Helper()
-	sh(h.T, `cp testdata/{distro,pair,road}.sh "$1/home"`, h.dir)
+	sh(h.T, `cp testdata/{day,distro,pair,road}.sh "$1/home"`, h.dir)
 	for name, dist := range releases {
 		sh(h.T, `mkdir "$1/home/$2" && cp "$3"/*.{deb,rpm} "$1/home/$2"`, h.dir, name, dist)
 	}

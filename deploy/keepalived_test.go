@@ -132,9 +132,9 @@ func testDpkgAlone(t *testing.T, dist string) {
 		h.must("d1", "dpkg -i this/quorate{,-keepalived}_*.deb && "+isOurs)
 		h.must("d2", "dpkg -i this/quorate{-keepalived,}_*.deb && "+isOurs)
 	})
-	h.must("d1", "dpkg -r keepalived && systemctl start keepalived && "+isOurs)
-	h.must("client", "bash pair.sh await d1 && sleep 2")
 	h.quietly(func() {
+		h.must("d1", "dpkg -r keepalived && "+isOurs+" && test -x /etc/init.d/keepalived")
+		h.must("d2", "dpkg -P keepalived && "+isOurs+" && test -x /etc/init.d/keepalived")
 		h.must("d1", "! apt-get remove -y quorate >out 2>&1 && grep 'without any keepalived' out && "+isOurs)
 	})
 	h.must("d1", "bash distro.sh home && "+isTheirs)

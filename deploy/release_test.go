@@ -27,7 +27,7 @@ func TestRelease(t *testing.T) {
 	here := release(t, root, version)
 	file := func(suffix string) string { return filepath.Join(here, "quorate_"+version+"_amd64."+suffix) }
 
-	// Five sequences run side by side, whatever -parallel is: the hosts and the guest often wait.
+	// Six sequences run side by side, whatever -parallel is: the hosts and the guest often wait.
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
@@ -43,6 +43,7 @@ func TestRelease(t *testing.T) {
 		})
 	})
 	wg.Go(func() { t.Run("walk", func(t *testing.T) { testWalk(t, here, later) }) })
+	wg.Go(func() { t.Run("second-day", func(t *testing.T) { testSecondDay(t, here, later) }) })
 	t.Run("bgp", func(t *testing.T) { testBGP(t, file("deb"), upgrade+"deb") })
 	if testenv.Soak() {
 		t.Run("keepalived-to-cluster", func(t *testing.T) { testKeepalivedToCluster(t, here) })

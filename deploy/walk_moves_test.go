@@ -31,6 +31,9 @@ var habits = []move{
 		w.habit(x, "needrestart -l -r a")
 	}},
 	{name: "distribution", racy: true, do: func(w *walk, x *walker) { w.habit(x, "bash distro.sh upgrade") }},
+	{name: "purge", at: []int{atPackage, atCluster}, lossless: true, do: func(w *walk, x *walker) {
+		w.must(x.name(), "bash distro.sh remove keepalived && "+isOurs+" && bash distro.sh add keepalived")
+	}},
 	{name: "remove", at: []int{atKeepalived}, lossless: true, do: func(w *walk, x *walker) {
 		if x.installed {
 			w.must(x.name(), "bash distro.sh remove quorate")

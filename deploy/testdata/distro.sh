@@ -12,8 +12,9 @@ deb_tree() {
 	sed -i '/^Type=/a KillMode=mixed' /lib/systemd/system/keepalived.service
 	cp -P --parents /usr/sbin/keepalived /usr/bin/genhash /usr/share/snmp/mibs/KEEPALIVED-MIB.txt \
 		/lib/systemd/system/keepalived.service /etc/default/keepalived $tree
+	install -D /srv/keepalived.init $tree/etc/init.d/keepalived
 	mkdir $tree/DEBIAN
-	echo /etc/default/keepalived >$tree/DEBIAN/conffiles
+	printf '%s\n' /etc/default/keepalived /etc/init.d/keepalived >$tree/DEBIAN/conffiles
 	for script in preinst postinst prerm postrm; do cp "/var/lib/dpkg/info/keepalived.$script" "$tree/DEBIAN/$script"; done
 	dpkg-query -s keepalived | sed '/^Status:/d; /^Conffiles:/d; /^ \//d' >$tree/DEBIAN/control
 	rm -f /etc/apt/sources.list.d/*
@@ -100,21 +101,26 @@ setup,) # FORMAT
 	"${format}_tree"
 	publish
 	if [ "$format" = deb ]; then
-		apt-get install -qqy keepalived
-		echo 'DAEMON_ARGS=--log-detail' >>/etc/default/keepalived
+		apt-get install -qqy -o Dpkg::Options::=--force-confmiss keepalived # hosts.sh has deleted its init script
 	else
 		dnf install -qy keepalived
-		echo 'KEEPALIVED_OPTIONS=--log-detail' >/etc/sysconfig/keepalived
 	fi
+	bash "$0" options
 	systemctl daemon-reload
 	;;
+options,deb) echo 'DAEMON_ARGS=--log-detail' >>/etc/default/keepalived ;;
+options,rpm) echo 'KEEPALIVED_OPTIONS=--log-detail' >/etc/sysconfig/keepalived ;;
 upgrade,deb) publish && apt-get install -y keepalived ;;
 upgrade,rpm) publish && dnf upgrade -y keepalived ;;
 install,deb) apt-get install -y --allow-downgrades "./$2"/quorate{,-keepalived}_*.deb ;; # DIRECTORY
 install,rpm) dnf install -y --allowerasing "./$2"/quorate{,-keepalived}_*.rpm ;;
+add,deb) apt-get install -y -o Dpkg::Options::=--force-confold "$2" ;; # PACKAGE
+add,rpm) dnf install -y "$2" ;;
+autoremove,deb) rm -f /var/lib/apt/extended_states && apt-mark auto "$2" && apt-get autoremove -y ;; # PACKAGE
+autoremove,rpm) dnf mark remove "$2" && dnf autoremove -y ;;
 remove,deb) apt-get purge -y "$2" ;; # PACKAGE
 remove,rpm) dnf remove -y "$2" ;;
-home,deb) apt-get install -y keepalived && apt-get remove -y quorate ;; # the way back that release 0.10.0 documents
+home,deb) bash "$0" add keepalived && apt-get remove -y quorate ;; # the way back that release 0.10.0 documents
 home,rpm) dnf swap -y quorate-keepalived keepalived ;;
 has,deb) [ "$(dpkg-query -W -f '${db:Status-Status}' "$2")" = installed ] ;; # PACKAGE
 has,rpm) rpm -q "$2" ;;
@@ -122,6 +128,7 @@ runs,*) # PROGRAM: the service runs it with the host's options, starts at boot, 
 	set -x
 	pid=$(systemctl show --value -p MainPID keepalived)
 	[ "$(readlink "/proc/$pid/exe")" = "/usr/sbin/$2" ]
+	[ "$2" = keepalived ] || [ /usr/sbin/keepalived -ef /usr/sbin/clusterd ]
 	[ "$2" = clusterd ] || [ ! -L /usr/sbin/keepalived -a ! -e /usr/sbin/keepalived.distrib ]
 	[ "$(cat /run/keepalived.pid)" = "$pid" ]
 	[ "$(pgrep -xP 1 keepalived)" = "$pid" ]
@@ -129,7 +136,7 @@ runs,*) # PROGRAM: the service runs it with the host's options, starts at boot, 
 	systemctl --quiet is-enabled keepalived
 	[ "$(systemctl show --value -p NeedDaemonReload keepalived)" = no ]
 	[ -z "$(systemctl cat keepalived | grep zz-quorate; findmnt /etc/keepalived/keepalived.conf; dpkg --audit | grep "keepalived  ")" ]
-	[ "$2" = clusterd ] || [ -z "$(systemctl cat keepalived | grep quorate; dpkg-divert --list '*keepalived*')" ]
+	[ "$2" = clusterd ] || [ -z "$(systemctl cat keepalived | grep quorate; dpkg-divert --list '*keepalived*'; ls /etc/dpkg/dpkg.cfg.d | grep quorate)" ]
 	;;
 *) exit 2 ;;
 esac

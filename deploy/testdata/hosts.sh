@@ -2,7 +2,12 @@
 # Fresh hosts with systemd on one network, made of namespaces: hosts.sh DIRECTORY NAME=ADDRESS...
 # Each has this machine's files and forgets what is written to them. DIRECTORY/home is root's home on all of them, and
 # "DIRECTORY/on NAME COMMAND" runs a command line there. A host that powers off boots again.
-# Prints "ready"; all ends when standard input does.
+# Prints "ready", and then again after each of these lines on standard input. All ends when that input does.
+#   address NAME ADDRESS    sets the address for the next boot
+#   power_on NAME           boots a host that is off or new
+#   power_off NAME          cuts the power, so that the host sends nothing more
+#   wipe NAME               gives a host that is off a fresh disk
+#   clone NAME NEW          gives a new host a snapshot of a running one's disk
 set -eu
 if [ $$ != 1 ]; then # as process 1, so that no other outlives it
 	groups=$(findmnt -n -t cgroup2 -o TARGET | head -1)/quorate-hosts-$$
@@ -17,7 +22,8 @@ shift
 # boot becomes systemd, in what https://systemd.io/CONTAINER_INTERFACE asks for. That keeps it from setting up the machine itself.
 boot() {
 	set -eu
-	local name=$1 address=$2 dir=$3
+	local name=$1 dir=$2 address
+	address=$(cat "/run/addresses/$name")
 	hostname "$name"
 	nsenter --net=/run/lan ip link del "$name" 2>/dev/null || true # of its last boot
 	ip link add eth0 type veth peer name "$name" netns /run/lan
@@ -48,6 +54,7 @@ boot() {
 	mount -t tmpfs tmpfs var/lib/apt/lists # apt would parse the whole archive's index to install one local file
 	if [ -n "$first" ]; then
 		touch var/lib/dpkg/status # a copy: somebody may install packages on the machine meanwhile
+		[ ! -e etc/init.d/keepalived ] || cp -p etc/init.d/keepalived srv/keepalived.init # for distro.sh
 		rm -rf .dockerenv usr/sbin/policy-rc.d var/lib/man-db/auto-update etc/init.d/* etc/systemd/system/*.wants etc/quorate \
 			var/lib/quorate etc/apt/apt.conf.d/{20packagekit,99needrestart} etc/dpkg/dpkg.cfg.d/needrestart
 		sed -i '/^quorate:/d' etc/passwd etc/shadow etc/group etc/gshadow
@@ -69,7 +76,7 @@ mount -t tmpfs tmpfs /run
 touch /run/lan
 mount --bind /proc/self/ns/net /run/lan
 ip link add lan up type bridge mcast_snooping 0
-mkdir -p "$dir/home"
+mkdir -p "$dir/home" /run/addresses
 cat >"$dir/on" <<X
 #!/bin/sh
 pid=\$(head -1 "$GROUPS_AT/\$1/init.scope/cgroup.procs") || exit
@@ -77,20 +84,57 @@ shift
 exec nsenter --all --target "\$pid" env -i -C /root HOME=/root TERM="\${TERM-dumb}" PATH=/usr/sbin:/usr/bin bash -c "\$*"
 X
 chmod 755 "$dir/on"
-for host; do
-	mkdir "$GROUPS_AT/${host%=*}"
+
+address() { echo "$2" >"/run/addresses/$1"; }
+
+start() {
+	mkdir "$GROUPS_AT/$1"
 	while unshare --net --mount --uts --ipc --pid --fork bash -c \
 		'echo 0 >"$GROUPS_AT/$0/cgroup.procs" && exec unshare --cgroup bash -c "boot \"\$@\"" boot "$0" "$@"' \
-		"${host%=*}" "${host#*=}" "$dir"; do
-		find "$GROUPS_AT/${host%=*}" -depth -type d -delete
-		mkdir "$GROUPS_AT/${host%=*}"
+		"$1" "$dir"; do
+		find "$GROUPS_AT/$1" -depth -type d -delete
+		mkdir "$GROUPS_AT/$1"
 	done </dev/null &
-done
-for host; do
-	until [ -e "$GROUPS_AT/${host%=*}/system.slice/systemd-journald.service" ]; do
-		[ $SECONDS -lt 180 ] || { echo "${host%=*} does not boot"; exit 1; }
+	loops[$1]=$!
+}
+
+await_boot() {
+	local limit=$((SECONDS + 180))
+	until [ -e "$GROUPS_AT/$1/system.slice/systemd-journald.service" ]; do
+		[ $SECONDS -lt $limit ] || { echo "$1 does not boot"; exit 1; }
 		sleep 0.1
 	done
+}
+
+power_on() { start "$1" && await_boot "$1"; }
+
+power_off() {
+	ip link set "$1" down
+	kill -KILL "$(head -1 "$GROUPS_AT/$1/init.scope/cgroup.procs")"
+	wait "${loops[$1]}" || true
+	find "$GROUPS_AT/$1" -depth -type d -delete
+}
+
+wipe() { rm -rf "/run/disks/$1"; }
+
+clone() {
+	wipe "$2"
+	mkdir "/run/disks/$2"
+	cp -a "/run/disks/$1/new" "/run/disks/$2" 2>/dev/null || true # the programs; temporary files may vanish
+	echo 1 >"$GROUPS_AT/$1/cgroup.freeze"                          # only the state must be of one moment
+	rm -rf "/run/disks/$2/new/var/lib/quorate"
+	cp -a "/run/disks/$1/new/var/lib/quorate" "/run/disks/$2/new/var/lib"
+	echo 0 >"$GROUPS_AT/$1/cgroup.freeze"
+}
+
+declare -A loops
+for host; do
+	address "${host%=*}" "${host#*=}"
+	start "${host%=*}"
 done
-echo ready
-cat >/dev/null
+for host; do
+	await_boot "${host%=*}"
+done
+while echo ready && read -ra request; do
+	"${request[@]}"
+done
