@@ -67,6 +67,24 @@ func (b *inbox) all() []message {
 	return slices.Clone(b.list)
 }
 
+// mailServer starts exim on a host. subjects lists the mails that it has accepted.
+func (w *world) mailServer(host string) (subjects func() []string) {
+	w.Helper()
+	exim, _ := testenv.Find("exim4")
+	conf := strings.ReplaceAll(string(readFile(w, "testdata/mail.conf")), "DIR", w.dir)
+	w.start(host, exim, "-bdf", "-C", w.write("mail.conf", conf))
+	return func() (list []string) {
+		files, _ := filepath.Glob(filepath.Join(w.dir, "spool/input/*-H"))
+		for _, f := range files {
+			head := strings.ReplaceAll(string(readFile(w, f)), "\n\t", " ")
+			_, subject, _ := strings.Cut(strings.ReplaceAll(head, "\n ", " "), "Subject: ")
+			subject, _, _ = strings.Cut(subject, "\n")
+			list = append(list, subject)
+		}
+		return list
+	}
+}
+
 // The owner of an address dies, once as the leader of the cluster and once as one of the others:
 // people get one message, by mail and by webhook, and one when it is back. So they do when the leader
 // does not reach them.
@@ -74,19 +92,7 @@ func TestOneMessageForAll(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "exim4", "nft")
 	w := newWorld(t, "d1", "d2", "d3", "client")
-	mails := func() (list []string) {
-		files, _ := filepath.Glob(filepath.Join(w.dir, "spool/input/*-H"))
-		for _, f := range files {
-			head := strings.ReplaceAll(string(readFile(t, f)), "\n\t", " ")
-			_, subject, _ := strings.Cut(strings.ReplaceAll(head, "\n ", " "), "Subject: ")
-			subject, _, _ = strings.Cut(subject, "\n")
-			list = append(list, subject)
-		}
-		return list
-	}
-	exim, _ := testenv.Find("exim4")
-	w.start("client", exim, "-bdf", "-C", w.write("mail.conf", strings.ReplaceAll(string(readFile(t,
-		"testdata/mail.conf")), "DIR", w.dir)))
+	mails := w.mailServer("client")
 	box := w.hook("client")
 	w.form("d1", "d2", "d3")
 	w.ctl("d1", "push", w.write("k.conf", `global_defs {

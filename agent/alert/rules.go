@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"quorate/config"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
 
@@ -15,11 +16,14 @@ type Rules struct {
 	mail     bool              // this mail is the cluster's: "mail each" has every director write
 	own      map[string]mailed // by instance
 	services map[string][]own  // whose smtp_alert differs from the general one
-	general  map[Kind]bool     // of services
+	general  bool              // of services and real servers
 }
 
-// mailed says whether keepalived would write of an instance.
-type mailed struct{ moved, fault bool }
+// mailed says which alerts of an instance are mailed.
+type mailed struct {
+	moved, fault bool // as keepalived would
+	critical     bool // also if the file has no smtp_alert line for the instance
+}
 
 // own is a real server, or without a name the service, with an smtp_alert of its own.
 type own struct {
@@ -33,28 +37,31 @@ func RulesOf(c *config.Config) Rules {
 	r := Rules{Global: c.Global, Webhooks: slices.Clone(c.Cluster.Webhooks),
 		mail: c.Cluster.Mail.V != config.MailEach && len(g.NotificationEmail) > 0 && g.SMTPServer.V != "",
 		own:  map[string]mailed{}, services: map[string][]own{},
-		general: map[Kind]bool{Server: node.MailedService(g, config.Value[bool]{}, true),
-			Service: node.MailedService(g, config.Value[bool]{}, false)}}
+		general: node.MailedService(g, config.Value[bool]{}, true)}
 	for _, i := range c.Instances {
-		m := mailed{node.MailedState(i.SMTPAlert, g, "MASTER"), node.MailedState(i.SMTPAlert, g, "FAULT")}
+		m := mailed{moved: node.MailedState(i.SMTPAlert, g, "MASTER"),
+			fault: node.MailedState(i.SMTPAlert, g, "FAULT")}
+		decided := i.SMTPAlert.Set || g.SMTPAlertVRRP.Set || g.SMTPAlert.Set
 		for _, s := range c.SyncGroups { // which keepalived writes of as well
 			if slices.ContainsFunc(s.Members, func(v config.Value[string]) bool { return v.V == i.Name }) {
 				m.moved = m.moved || node.MailedState(s.SMTPAlert, g, "MASTER")
 				m.fault = m.fault || node.MailedState(s.SMTPAlert, g, "FAULT")
+				decided = decided || s.SMTPAlert.Set
 			}
 		}
+		m.critical = m.moved || !decided // no_email_faults is about one director's state, not about an outage
 		r.own[i.Name] = m
 	}
 	for _, v := range c.VirtualServers {
 		name := node.ServiceName(v)
-		add := func(server netip.Addr, alert config.Value[bool], kind Kind) {
-			if m := node.MailedService(g, alert, kind == Server); m != r.general[kind] {
+		add := func(server netip.Addr, alert config.Value[bool]) {
+			if m := node.MailedService(g, alert, true); m != r.general {
 				r.services[name] = append(r.services[name], own{server, m})
 			}
 		}
-		add(netip.Addr{}, v.SMTPAlert, Service)
+		add(netip.Addr{}, v.SMTPAlert)
 		for _, s := range v.RealServers {
-			add(s.Addr.V, s.SMTPAlert, Server)
+			add(s.Addr.V, s.SMTPAlert)
 		}
 	}
 	return r
@@ -67,22 +74,25 @@ func (r *Rules) Any() bool { return r.mail || len(r.Webhooks) > 0 }
 func (r *Rules) HasMail() bool { return r.mail }
 
 // Mails says whether an alert is for those who get mail. What keepalived has no word for, such as a
-// director that does not answer, is, unless smtp_alert or smtp_alert_vrrp is off.
+// director that does not answer, is, unless smtp_alert or smtp_alert_vrrp is off. A critical problem is
+// mailed unless the smtp_alert that applies to its subject is off.
 func (r *Rules) Mails(a Alert) bool {
 	m, known := r.own[a.Subject]
 	switch {
 	case !r.mail:
 		return false
-	case a.Kind == Server || a.Kind == Service:
+	case a.Kind == Server || a.Kind == Service || a.Code == string(problem.NoServers):
 		server, _ := netip.ParseAddrPort(a.Server) // none: the service itself
 		for _, o := range r.services[a.Subject] {
 			if o.server == server.Addr() {
 				return o.mailed
 			}
 		}
-		return r.general[a.Kind]
+		return r.general
 	case known && a.Kind == Moved:
 		return m.moved
+	case known && a.canBeCritical():
+		return m.critical
 	case known:
 		return m.fault
 	}
@@ -92,4 +102,11 @@ func (r *Rules) Mails(a Alert) bool {
 		}
 	}
 	return true
+}
+
+// canBeCritical also holds while such a problem is only a warning. It may end as one, and the mail about
+// its end must not be missing.
+func (a Alert) canBeCritical() bool {
+	return a.Severity == config.SeverityCritical ||
+		a.Code != "" && problem.Lookup(problem.Code(a.Code)).Worst == problem.Critical
 }
