@@ -211,7 +211,8 @@ func (d *decoder) weights(i *Instance) {
 			d.Warnf(t.Pos, "ignored", kw, "use a priority below 255",
 				"the weight of %s has no effect: weights never change a priority of 255", t.Name)
 		case i.NoPreempt.V:
-			d.Warnf(t.Pos, "nopreempt-weight", kw, orFault(kw)+"remove nopreempt",
+			d.Warnf(t.Pos, "nopreempt-weight", kw,
+				orFault(kw)+"remove nopreempt; to prevent a failback, give all directors the same priority",
 				"the weight of %s cannot cause a failover: with nopreempt, the owner keeps the VIP when "+
 					"its priority drops", t.Name)
 		}

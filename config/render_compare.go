@@ -284,21 +284,15 @@ func (x *crossCheck) reach(name string, all []placed) {
 			at, what = t.Pos, t.Name
 		}
 	}
-	kw := "track_script"
-	if len(top.TrackServices) > 0 {
-		kw = "track_service"
-	}
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.Warnf(at, "weight-too-small", "weight",
-			fmt.Sprintf("%suse a weight %s%d, or bring the priorities closer together", orFault(kw), needed, gap),
+			fmt.Sprintf("use a weight %s%d, or bring the priorities closer together", needed, gap),
 			"vrrp_instance %s: the VIPs will not move when %s fails. %s leads %s by %d priority points, "+
 				"and failures can reduce that lead by at most %d",
 			name, what, top.node, order[1].node, gap, sum)
 	}
 }
 
-// orFault is the beginning of a hint for a tracker whose weight is of no use. A track_service
-// cannot do without.
 // releases warns of a release_clients line that only some directors read. The feature needs both owners.
 func (x *crossCheck) releases(name string, all []placed) {
 	for _, p := range all {
@@ -315,8 +309,10 @@ func (x *crossCheck) releases(name string, all []placed) {
 	}
 }
 
+// orFault is the beginning of a hint for a tracker whose weight is of no use. Only a link can do without one:
+// any other check may fail on all directors at once, which would leave the VIPs without an owner.
 func orFault(kw string) string {
-	if kw == "track_service" {
+	if kw != "track_interface" && kw != "track_bfd" {
 		return ""
 	}
 	return `use "weight 0" so that a failure puts the instance in FAULT, or `
