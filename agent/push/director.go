@@ -14,6 +14,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/rollout"
 	"quorate/config"
+	"quorate/internal/rules/sharedfault"
 )
 
 // Director is one on which pushes are made.
@@ -95,6 +96,9 @@ func (p *push) begin(ctx context.Context) error {
 	}
 	if p.warns.HasErrors() || q.Strict && p.warns.Count(config.Warning) > 0 {
 		return refused(nil, p.warns, "the file")
+	}
+	if q.Again == 0 && !p.edit {
+		p.warns = append(p.warns, sharedfault.Notes(p.configs)...)
 	}
 	var err error
 	if p.st, err = p.Store(); err != nil {

@@ -10,6 +10,7 @@ import (
 	"quorate/config"
 	"quorate/internal/base/buildinfo"
 	"quorate/internal/base/textfile"
+	"quorate/internal/rules/sharedfault"
 	"quorate/node"
 	"quorate/node/host/judge"
 )
@@ -62,12 +63,14 @@ func Read(main string, src config.Source, node string, nodes []string) (trees ma
 			ds.Alike()
 		}
 		if node != "" || len(ids) == 0 || len(ids) > maxGuessed || slices.Contains(ids, id) {
-			return map[string]*config.Config{id: cfg}, withParts(ds, cfg), nil
+			trees = map[string]*config.Config{id: cfg}
+			return trees, withParts(append(ds, sharedfault.Notes(trees)...), cfg), nil
 		}
 		slices.Sort(ids)
 		nodes, as = ids, ids
 	}
 	trees, ds = (&config.Renderer{ShareChecks: true}).RenderOn(main, src, nodes, nil)
+	ds = append(ds, sharedfault.Notes(trees)...)
 	for _, n := range nodes {
 		ds = withParts(ds, trees[n])
 	}

@@ -10,7 +10,7 @@ import (
 // Whether a backup preempts is predicted in one place. The packages that run the election read the same settings.
 func TestOneForecast(t *testing.T) {
 	readers := []string{"internal/rules/forecast", "config", "vrrp", "node/internal",
-		"internal/rules/isolation"}
+		"internal/rules/isolation", "internal/rules/sharedfault"}
 	for pkg, files := range sources(t) {
 		if slices.ContainsFunc(readers, func(r string) bool { return strings.HasPrefix(pkg+"/", r+"/") }) {
 			continue

@@ -16,6 +16,7 @@ import (
 	"quorate/config"
 	"quorate/internal/base/textdiff"
 	"quorate/internal/program/console"
+	"quorate/internal/rules/sharedfault"
 )
 
 // addLocalFlag adds --local, and rejects the flags of a cluster-wide rollout in combination with it.
@@ -23,8 +24,8 @@ func (p *pusher) addLocalFlag(cmd *cobra.Command) {
 	p.c.LocalFlag(cmd, &p.local, "if-rev", "plan", "watch", "canary", "confirm", "id")
 }
 
-// pushLocal runs the files on this director only.
-func (p *pusher) pushLocal(ctx context.Context, cl *api.Client) error {
+// pushLocal runs the files on this director only. read has them as each director reads them.
+func (p *pusher) pushLocal(ctx context.Context, cl *api.Client, read map[string]*config.Config) error {
 	q, src := p.req, config.Files(p.req.Files)
 	res, err := cl.PushLocal(ctx, api.LocalPushRequest{Author: cli.Author(), Message: q.Message, Main: q.Main,
 		Files: q.Files, Path: q.Path, Strict: q.Strict, DryRun: q.DryRun, ForceVRID: q.ForceVRID, Force: q.Force})
@@ -34,6 +35,7 @@ func (p *pusher) pushLocal(ctx context.Context, cl *api.Client) error {
 		}
 		return err
 	}
+	res.Diagnostics = append(res.Diagnostics, sharedfault.Notes(read)...)
 	if p.c.Output == "jsonl" {
 		return json.NewEncoder(p.c.Out).Encode(res)
 	}

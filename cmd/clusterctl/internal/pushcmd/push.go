@@ -152,7 +152,7 @@ func (p *pusher) pushFile(ctx context.Context, path string) error {
 		return err
 	}
 	if p.local {
-		return p.pushLocal(ctx, cl)
+		return p.pushLocal(ctx, cl, read)
 	}
 	return p.push(ctx, cl)
 }
