@@ -59,9 +59,7 @@ func testQuickStart(t *testing.T, deb string) {
 		if !strings.HasPrefix(s.Command, "clusterctl push") {
 			continue
 		}
-		// With nopreempt, a director that applied the push earlier than d1 may have won the election.
 		h.must("d1", "clusterctl wait --for=healthy --timeout 60s")
-		h.must("d1", "clusterctl wait --for=vip=192.168.2.240=d1 --timeout 1s || clusterctl failover WEB --to d1 --yes")
 		served("d1")
 		took := time.Since(began).Round(time.Second)
 		t.Logf("from the package to the first answer of the virtual address: %v", took)
@@ -70,15 +68,15 @@ func testQuickStart(t *testing.T, deb string) {
 		}
 	}
 
-	// The page has drained d1, and with nopreempt the address stays where it is. Then a plug is pulled.
-	served("d2")
-	h.must("d2", "ip link set eth0 down")
+	// The page has drained and undrained d1, which takes the address back. Then a plug is pulled.
 	served("d1")
-	h.must("d1", "journalctl -u clusterd | grep 'no advert from 192.168.2.211'") // a plain VIP has VRRP timing
-	h.must("d1", "journalctl -t vip | grep MASTER")                              // a notify script, by way of quorate-scripts
-	h.must("d2", "ip link set eth0 up")
+	h.must("d1", "ip link set eth0 down")
+	served("d2")
+	h.must("d2", "journalctl -u clusterd | grep 'no advert from 192.168.2.210'") // a plain VIP has VRRP timing
+	h.must("d2", "journalctl -t vip | grep MASTER")                              // a notify script, by way of quorate-scripts
+	h.must("d1", "ip link set eth0 up")
 	h.must("d3", "clusterctl wait --for=healthy --timeout 60s")
-	h.must("d2", "journalctl -u clusterd -p warning -o cat | grep '^time=.* level=WARN .*process=vrrp'")
+	h.must("d1", "journalctl -u clusterd -p warning -o cat | grep '^time=.* level=WARN .*process=vrrp'")
 	// What only root may read is in a bundle, of every director.
 	h.must("d1", "for i in 1 2 3; do clusterctl debug --dir b$i && ls b$i/d{1,2,3}/{log,kernel/nftables}.txt || exit; done")
 	// Packages of others run this.

@@ -45,7 +45,7 @@ func TestDashboardWithoutLVS(t *testing.T) {
 	d.eventually(30*time.Second, "the page shows the move", func() string {
 		page, err = chromedp.Run(ctx, chromedp.Text("body"))
 		d.check(err)
-		if strings.Contains(page, "d1 → d2") && strings.Contains(page, "cannot become owner") {
+		if strings.Contains(page, "d1 → d") && strings.Contains(page, "priority 100 instead of 200") {
 			return ""
 		}
 		return page

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,8 +15,6 @@ import (
 	"quorate/ipvs/kernel"
 	"quorate/sim/uml"
 )
-
-var firstOwner = regexp.MustCompile(`192\.168\.2\.240 is on (d\d)\n`)
 
 // bestLevel names the guest where the demo needs one, so that a busy machine cannot lower the tested level.
 func bestLevel() string {
@@ -52,11 +49,6 @@ func TestDemo(t *testing.T) {
 			}
 			pcap := filepath.Join(keep, "lan.pcapng")
 			from, to := "d1", "d2"
-			// The example of the vip level has nopreempt, so the director that starts first can keep the
-			// VIP. Its successor must then be d1, which has the highest priority.
-			if first := firstOwner.FindSubmatch(out); name != "best" && first != nil && string(first[1]) != "d1" {
-				from, to = string(first[1]), "d1"
-			}
 			for _, want := range []string{"result     ok", "capture    " + pcap, to + ": kernel has 192.168.2.240",
 				fmt.Sprintf("owner      %s -> %s   (clusterctl status on %[2]s: owner %[2]s, ", from, to)} {
 				if !strings.Contains(string(out), want) {
@@ -89,7 +81,7 @@ grep -o 'quorate1.*' made | d2 clusterctl join --name d2 --address 192.168.2.211
 d2 systemctl enable --now clusterd
 clusterctl push examples/vip-only.conf
 clusterctl wait --for=healthy --timeout 20s
-clusterctl wait --for=vip=192.168.2.240=d1 --timeout 1s || clusterctl failover WEB --to d1 --yes
+clusterctl wait --for=vip=192.168.2.240=d1 --timeout 20s
 client curl -s 192.168.2.240
 exit 3
 `)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -42,11 +43,13 @@ type nginxSite struct {
 	masters   map[string]int // the PID of each host's nginx
 }
 
-// newNginxSite runs a file as a cluster under the default script policy, or as a standalone pair.
-func newNginxSite(t *testing.T, cluster bool, conf string) *nginxSite {
+// newNginxSite runs a file as a cluster under the default script policy, or as a standalone pair. more
+// names further directors.
+func newNginxSite(t *testing.T, cluster bool, conf string, more ...string) *nginxSite {
 	t.Helper()
 	testenv.Need(t, "nginx")
-	s := &nginxSite{newWorld(t, "d1", "d2", "client"), []string{"d1", "d2"}, map[string]int{}}
+	directors := append([]string{"d1", "d2"}, more...)
+	s := &nginxSite{newWorld(t, append([]string{"client"}, directors...)...), directors, map[string]int{}}
 	path := s.write("k.conf", conf)
 	for _, d := range s.directors {
 		s.startNginx(d)
@@ -93,8 +96,8 @@ func (s *nginxSite) signal(sig syscall.Signal, pids ...int) {
 	}
 }
 
-// served waits until the client gets the page of a host's nginx from an address.
-func (s *nginxSite) served(address, by string) {
+// served waits until the client gets the page of one of the hosts' nginx from an address.
+func (s *nginxSite) served(address string, by ...string) {
 	s.Helper()
 	const limit = 50 * time.Millisecond // a lost SYN would be repeated only after a second
 	// Unlike eventually, this does not poll more slowly as it waits, which would add to a measurement.
@@ -112,7 +115,7 @@ func (s *nginxSite) served(address, by string) {
 			}
 			return err
 		})
-		if strings.HasSuffix(string(page), "\r\n\r\n"+by) {
+		if _, body, _ := strings.Cut(string(page), "\r\n\r\n"); slices.Contains(by, body) {
 			return
 		}
 		if time.Now().After(end) {
@@ -121,7 +124,7 @@ func (s *nginxSite) served(address, by string) {
 	}
 }
 
-// settled waits until both directors can serve, and returns the owner and the backup.
+// settled waits until both directors can serve, and returns the owner and a backup.
 func (s *nginxSite) settled() (owner, backup string) {
 	s.Helper()
 	s.eventually(15*time.Second, "both checks pass", func() string {
@@ -135,7 +138,7 @@ func (s *nginxSite) settled() (owner, backup string) {
 	owner = s.owned(15*time.Second, "", vip, s.directors...)
 	s.checkpointed(owner)
 	s.served(vip.String(), owner)
-	return owner, s.directors[1-slices.Index(s.directors, owner)]
+	return owner, s.directors[(slices.Index(s.directors, owner)+1)%len(s.directors)]
 }
 
 // harmless runs a step, and watches until the owner has sent two more adverts for each instance. Nobody else may
@@ -199,7 +202,7 @@ func TestNginx(t *testing.T) {
 					if !cluster && strings.Contains(r.out, "no director has taken over") {
 						t.Fatalf("%s claims what a standalone director cannot know: %v", command, r)
 					}
-					if !strings.Contains(strings.Join(strings.Fields(r.out), " "), "HTTP_GET 127.0.0.1:80: GET /: "+reason) {
+					if !strings.Contains(strings.Join(strings.Fields(r.out), " "), "HTTP_GET 127.0.0.1:80: GET /%: "+reason) {
 						time.Sleep(200 * time.Millisecond) // each attempt starts a process
 						return r.String()
 					}
@@ -253,7 +256,7 @@ func TestNginx(t *testing.T) {
 		s.signal(syscall.SIGSTOP, s.nginx(owner, "")...)
 		s.served(vip.String(), backup)
 		t.Logf("%s served the client %v after nginx hung on %s", backup, time.Since(start), owner)
-		explains(owner, "no answer within 1s")
+		explains(owner, "no answer within 2s")
 	})
 }
 
@@ -292,8 +295,9 @@ vrrp_instance BONUS {
 // A dead or frozen worker and an upgrade move no VIP, and the checks go on.
 func TestNginxAcrossRestarts(t *testing.T) {
 	forClusterAndStandalone(t, func(t *testing.T, cluster bool) {
-		// With preemption, d1 owns all VIPs whichever director starts first.
-		conf := strings.Replace(string(readFile(t, "../examples/nginx.conf")), "nopreempt", "", 1)
+		// With a higher priority, d1 owns all VIPs whichever director starts first.
+		conf := strings.Replace(string(readFile(t, "../examples/nginx.conf")), "priority 200",
+			"@d1 priority 250\n@d2 priority 200", 1)
 		s := newNginxSite(t, cluster, conf+otherTrackers)
 		s.eventually(20*time.Second, "d1 owns all VIPs", func() string {
 			adverts, _ := s.traffic()
@@ -331,7 +335,8 @@ func TestBuiltInCheckInPush(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "d1")
 	w.formWith(lab.FormOptions{DefaultPolicy: true}, "d1")
-	example := string(readFile(t, "../examples/nginx.conf"))
+	example := regexp.MustCompile(`url \{[^}]*\}`).
+		ReplaceAllString(string(readFile(t, "../examples/nginx.conf")), "url { path / }")
 	with := func(lines string) string {
 		return w.write("k.conf", strings.Replace(example, "url { path / }", lines, 1))
 	}

@@ -380,12 +380,8 @@ func (s *session) waitOwner(ctx context.Context, steady time.Duration) (owner st
 
 // waitBest waits until the director with the highest priority is the owner, and also returns the
 // one with the next priority. A director that started later preempts only after it has synced the
-// owner's connections. With nopreempt, the first owner stays and next is empty.
+// owner's connections.
 func (s *session) waitBest(ctx context.Context) (owner, next string, err error) {
-	if s.level == VIP { // its example has nopreempt
-		owner, err = s.waitOwner(ctx, steadyOwner)
-		return owner, "", err
-	}
 	err = poll.Until(ctx, electLimit+shareLimit, "the highest-priority director to become owner", func() error {
 		if owner, err = s.waitOwner(ctx, steadyOwner); err != nil {
 			return err
