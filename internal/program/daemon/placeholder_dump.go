@@ -1,0 +1,60 @@
+package daemon
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"quorate/config"
+	"quorate/internal/program/dropin"
+	"quorate/node/host"
+	"quorate/node/host/conffile"
+	"quorate/node/host/keepalived"
+	"quorate/node/host/supervisor"
+)
+
+// relayDump has the member write a dump file. Its unit keeps it out of /tmp, so the file is copied there.
+func (s *settings) relayDump(sig syscall.Signal, log *slog.Logger) {
+	name := map[syscall.Signal]string{syscall.SIGUSR1: "keepalived.data", syscall.SIGUSR2: "keepalived.stats",
+		supervisor.SignalStatsClear: "keepalived.stats", supervisor.SignalJSON: "keepalived.json"}[sig]
+	pid, _, _ := host.ReadNote(s.memberRunDir)
+	from, asked := filepath.Join(s.memberRunDir, name), time.Now()
+	_ = os.Remove(from)
+	if pid == 0 || syscall.Kill(pid, sig) != nil {
+		log.Warn("Cannot write "+name+", because clusterd is not running", "next", "systemctl start clusterd")
+		return
+	}
+	for ; time.Since(asked) < 2*time.Second; time.Sleep(10 * time.Millisecond) {
+		if text, err := os.ReadFile(from); err == nil {
+			if err := dropin.WriteDump(s.dumpPath(name), text, s.dumpMode(from)); err != nil {
+				log.Warn("Cannot write "+name, "error", err)
+			}
+			return
+		}
+	}
+}
+
+// dumpPath returns where keepalived would write a dump. It obeys the state_dump_file of this host's own file.
+func (s *settings) dumpPath(name string) string {
+	if name == keepalived.Data.String() {
+		id, _ := s.nodeName() // without a name, only the conditional lines are missed
+		opt := config.Options{ConfigID: id, Outline: true}
+		if c, _ := config.ParseAsKeepalived(s.file, conffile.Source{}, opt); c != nil {
+			return c.Global.StateDumpPath(os.TempDir())
+		}
+	}
+	return filepath.Join(os.TempDir(), name)
+}
+
+// dumpMode returns the mode of a relayed dump: by --umask, or else as the member has written it.
+func (s *settings) dumpMode(original string) os.FileMode {
+	if s.umask >= 0 {
+		return 0o666 &^ os.FileMode(s.umask)
+	}
+	if info, err := os.Stat(original); err == nil {
+		return info.Mode().Perm()
+	}
+	return 0o600
+}
