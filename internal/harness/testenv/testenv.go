@@ -34,6 +34,7 @@ var debian = map[string]string{
 	"ping":          "iputils-ping",
 	"pg_ctlcluster": "postgresql", "psql": "postgresql",
 	"patronictl": "patroni",
+	"setpriv":    "util-linux",
 	"snmpwalk":   "snmp",
 	"ss":         "iproute2",
 	"promtool":   "prometheus",

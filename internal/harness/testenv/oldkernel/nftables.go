@@ -3,6 +3,7 @@ package oldkernel
 import (
 	"encoding/binary"
 	"iter"
+	"os"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -62,7 +63,7 @@ func (k Kernel) rejectExpression(e []byte, setFlags map[string][]byte) bool {
 			return true
 		}
 	case "fib\x00":
-		if k == NoFib {
+		if _, err := os.Stat(os.Getenv(FibEnv)); k == NoFib && err != nil {
 			copy(attribute(e, unix.NFTA_EXPR_NAME), "---") // unknown to every kernel: ENOENT
 			return true
 		}

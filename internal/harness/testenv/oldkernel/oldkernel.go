@@ -23,6 +23,9 @@ const (
 	NoNFTables Kernel = "4.18-without-nftables"
 )
 
+// FibEnv names a file. As soon as it exists, NoFib has its module.
+const FibEnv = "QUORATE_TEST_FIB_INSTALLED"
+
 const (
 	marker       = "--simulate-linux="
 	simulatedEnv = "QUORATE_TEST_SIMULATED_LINUX"

@@ -48,6 +48,7 @@ type Fencer struct {
 
 	balancer balancer
 	exposed  exposure
+	nat      natGap
 
 	requests chan request
 	idle     chan struct{}  // closed when the last request is done
@@ -203,7 +204,7 @@ func (f *Fencer) work() {
 		}
 		passesNAT := spec != nil && err == nil && f.kernel.PassesNAT()
 		f.host.Do(func() {
-			f.reportNAT(passesNAT)
+			f.noteNAT(passesNAT)
 			f.dirty = f.exposed.note(clock.Instant(), exposed) && exposed == "" || f.dirty
 			f.done(spec, err)
 		})

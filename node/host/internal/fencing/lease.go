@@ -164,6 +164,7 @@ func (f *Fencer) changeLeased(addrs []netip.Addr) {
 func (f *Fencer) Settle() {
 	f.Sync()
 	f.verify()
+	f.retryNAT()
 	f.reclaim()
 	if l := &f.lease; len(l.released) > 0 && f.knowsLifetimes() && f.host.Idle() {
 		remains, staying := f.host.Remains(), map[netip.Addr]bool{}

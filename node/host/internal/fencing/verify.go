@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/nft"
 )
@@ -37,15 +36,4 @@ func (f *Fencer) verify() {
 			}
 		})
 	}()
-}
-
-// reportNAT says so if the kernel supports only a fence that DNAT can bypass.
-func (f *Fencer) reportNAT(passes bool) {
-	var c node.Condition
-	if passes {
-		c = node.Condition{Remark: true, Text: "the VIP fence cannot stop traffic that DNAT redirects, for " +
-			"example to a container: the kernel lacks the nftables expression fib or notrack",
-			Todo: "if this host uses DNAT on a VIP, run modprobe -a nft_fib_inet nft_ct, and restart clusterd"}
-	}
-	f.host.Condition("fence for DNAT traffic", c)
 }

@@ -21,7 +21,8 @@ import (
 // record.
 type Fence struct {
 	arp, ip4, ip6 int
-	dialect       // of the last successful Apply
+	dialect                   // of the last successful Apply
+	natRegained   atomic.Bool // see RetryNAT
 	installed     atomic.Pointer[layout]
 	ruleset       ruleset
 	onlyAt        uint32 // the ruleset's generation at which Reclaim last found no other daemon's fence, or 0
@@ -110,9 +111,14 @@ func (f *Fence) Apply(spec FenceSpec) error {
 		return err
 	}
 	d := f.dialect
+	if f.natRegained.Swap(false) {
+		d.passesNAT = false
+	}
 	l, err := d.install(spec, replace)
-	if errors.Is(err, unix.ENOENT) && !d.passesNAT { // the kernel's answer to an unknown expression
-		d = dialect{style: f.style, passesNAT: true}
+	// ENOENT is the kernel's answer to an unknown expression, but also if another program has just
+	// deleted a chain. Only the first may weaken the fence.
+	if errors.Is(err, unix.ENOENT) && !d.passesNAT {
+		d = dialect{style: f.style, passesNAT: errors.Is(ProbeUntrack(), ErrNoUntrack)}
 		l, err = d.install(spec, replace)
 	}
 	if err != nil {
@@ -154,6 +160,13 @@ func (d *dialect) install(spec FenceSpec, replace bool) (*layout, error) {
 // PassesNAT reports whether the kernel has accepted only tables that DNAT can bypass. It must not run
 // concurrently with Apply.
 func (f *Fence) PassesNAT() bool { return f.passesNAT }
+
+// RetryNAT reports whether the kernel now has what the tables need to stop DNAT. The next Apply then uses it.
+func (f *Fence) RetryNAT() bool {
+	has := ProbeUntrack() == nil
+	f.natRegained.Store(has)
+	return has
+}
 
 // Heartbeat tells the tables that the daemon is running. Set ipv6 if there is an IPv6 VIP.
 func (f *Fence) Heartbeat(ipv6 bool) error {

@@ -1,11 +1,13 @@
 package nft
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -59,6 +61,48 @@ func TestFenceAndNATOnOldKernels(t *testing.T) {
 	t.Parallel()
 	oldkernel.Linux418.Run(t, "TestFenceAndNAT/10.9.0.100,timed=false")
 	oldkernel.NoFib.Run(t, "TestFenceAndNAT/10.9.0.100,timed=true")
+}
+
+// TestProbeUntrack: the probe tells whether the kernel has the expressions, and leaves the ruleset alone.
+func TestProbeUntrack(t *testing.T) {
+	if !hosttest.InNetns(t) {
+		return
+	}
+	var want error
+	if oldkernel.Simulated() == oldkernel.NoFib {
+		want = ErrNoUntrack
+	}
+	changes := WatchChanges(t.Context())
+	if err := ProbeUntrack(); !errors.Is(err, want) || changes.Happened() {
+		t.Errorf("got %v, want %v and no change", err, want)
+	}
+	if oldkernel.Simulated() == "" {
+		oldkernel.NoFib.Run(t, t.Name())
+	}
+}
+
+// TestFenceSurvivesFlushes: a transaction that another program's flush has spoilt is not taken for a
+// missing module.
+func TestFenceSurvivesFlushes(t *testing.T) {
+	if !hosttest.InNetns(t) {
+		return
+	}
+	f, err := OpenFence()
+	hosttest.Must(t, err)
+	defer f.Close()
+	vips := []netip.Addr{netip.MustParseAddr("10.9.0.100")}
+	for k := range 40 {
+		hosttest.Must(t, f.Apply(FenceSpec{VIPs: vips, Heartbeat: time.Hour}))
+		var flush sync.WaitGroup
+		flush.Go(func() {
+			time.Sleep(time.Duration(k) * 50 * time.Microsecond)
+			_ = RemoveFence()
+		})
+		_ = f.Apply(FenceSpec{VIPs: vips, Heartbeat: time.Hour, NeighboursOnly: true}) // it deletes chains
+		if flush.Wait(); f.PassesNAT() {
+			t.Fatalf("round %d: the fence no longer stops DNAT", k)
+		}
+	}
 }
 
 func testNAT(t *testing.T, vip netip.Addr, timed bool) {
