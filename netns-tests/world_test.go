@@ -49,6 +49,8 @@ type world struct {
 	ctx  context.Context
 
 	kernel oldkernel.Kernel // that start simulates; empty: none
+	// wrapper precedes the command line of each daemon that is started from now on.
+	wrapper []string
 
 	clusterOnIPv6 bool // see address
 
@@ -145,7 +147,8 @@ func (w *world) start(host, program string, args ...string) *netns.Cmd {
 }
 
 func (w *world) machine(host string) lab.Namespace {
-	m := lab.Namespace{Host: w.lab.Host(host), Dir: w.dir, Log: filepath.Join(w.dir, host+".log")}
+	m := lab.Namespace{Host: w.lab.Host(host), Dir: w.dir, Log: filepath.Join(w.dir, host+".log"),
+		Wrapper: w.wrapper}
 	if w.kernel != "" {
 		m.Wrapper = w.kernel.Wrapper()
 	}

@@ -2,9 +2,14 @@ package rtnetlink
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
 )
 
 // Setting is a sysctl that elections need.
@@ -15,13 +20,52 @@ func (s Setting) Name() string {
 	return strings.ReplaceAll(strings.TrimPrefix(s.Path, "/proc/sys/"), "/", ".")
 }
 
-// Set writes it. What a kernel without IPv6 does not have is no error.
+// Set gives the sysctl its value, unless it has that already. What a kernel without IPv6 does not have is
+// no error.
 func (s Setting) Set() error {
-	err := os.WriteFile(s.Path, []byte(s.Value), 0)
+	b, err := os.ReadFile(s.Path)
 	if errors.Is(err, os.ErrNotExist) && strings.HasPrefix(s.Path, "/proc/sys/net/ipv6/") {
 		return nil
 	}
-	return err
+	if err == nil && strings.TrimSpace(string(b)) == s.Value {
+		return nil
+	}
+	return s.write()
+}
+
+// linkAttributes are the sysctls of an interface that netlink can set, with their attribute numbers
+// (IPV4_DEVCONF_* and IFLA_INET6_*). Netlink also works in a container whose /proc/sys is read-only.
+var linkAttributes = map[string]int{
+	"ipv4/rp_filter": 8, "ipv4/arp_filter": 13, "ipv4/arp_ignore": 19, "ipv4/promote_secondaries": 20,
+	"ipv4/accept_local": 23, "ipv6/addr_gen_mode": unix.IFLA_INET6_ADDR_GEN_MODE,
+}
+
+// write uses netlink for the sysctls in linkAttributes. The kernel offers the others only as files.
+func (s Setting) write() error {
+	words := strings.Split(strings.TrimPrefix(s.Path, "/proc/sys/net/"), "/")
+	if len(words) != 4 || words[1] != "conf" || linkAttributes[words[0]+"/"+words[3]] == 0 {
+		return os.WriteFile(s.Path, []byte(s.Value), 0)
+	}
+	family, dev, attribute := words[0], words[2], linkAttributes[words[0]+"/"+words[3]]
+	value, err := strconv.ParseInt(s.Value, 10, 32)
+	if err != nil {
+		return fmt.Errorf("set %s: %w", s.Name(), err)
+	}
+	spec := nl.NewRtAttr(unix.IFLA_AF_SPEC, nil)
+	if family == "ipv4" {
+		conf := spec.AddRtAttr(unix.AF_INET, nil).AddRtAttr(unix.IFLA_INET_CONF, nil)
+		conf.AddRtAttr(attribute, nl.Uint32Attr(uint32(value)))
+	} else {
+		spec.AddRtAttr(unix.AF_INET6, nil).AddRtAttr(attribute, nl.Uint8Attr(uint8(value)))
+	}
+	req := nl.NewNetlinkRequest(unix.RTM_SETLINK, unix.NLM_F_ACK)
+	req.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
+	req.AddData(nl.NewRtAttr(unix.IFLA_IFNAME, nl.ZeroTerminated(dev)))
+	req.AddData(spec)
+	if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil {
+		return fmt.Errorf("set %s: %w", s.Name(), err)
+	}
+	return nil
 }
 
 // Repair sets it again if somebody has changed it, and returns what it was then.
@@ -30,7 +74,7 @@ func (s Setting) Repair() (was string, changed bool) {
 	if was = strings.TrimSpace(string(b)); err != nil || was == s.Value { // its interface may be gone
 		return "", false
 	}
-	return was, s.Set() == nil
+	return was, s.write() == nil
 }
 
 // PromoteSecondaries keeps the addresses of a subnet when the first of them goes.

@@ -3,6 +3,7 @@ package rtnetlink
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -23,7 +24,8 @@ import (
 type vmacs struct {
 	known   bool // what is on the host was looked at
 	reports reportFilters
-	made    []node.VMAC
+	made    []node.VMAC        // those that may exist, even half made
+	ready   map[node.VMAC]bool // the last attempt has completed them
 }
 
 // vmacAlias begins the alias (ip-link(8)) of the interfaces that this daemon made.
@@ -40,12 +42,15 @@ type VMACResult struct {
 
 // Make makes those that are missing.
 func (v *vmacs) Make(want []node.VMAC, out func(VMACResult)) {
+	if v.ready == nil {
+		v.ready = map[node.VMAC]bool{}
+	}
 	for _, w := range want {
-		err := makeVMAC(w, &v.reports)
+		err := makeVMAC(w, v.ready[w], &v.reports)
 		if errors.Is(err, unix.EADDRINUSE) && removeRivals(want, w) == nil {
-			err = makeVMAC(w, &v.reports)
+			err = makeVMAC(w, false, &v.reports)
 		}
-		if err == nil && !slices.Contains(v.made, w) {
+		if v.ready[w] = err == nil; !slices.Contains(v.made, w) {
 			v.made = append(v.made, w)
 		}
 		out(VMACResult{w.Name, err})
@@ -116,14 +121,17 @@ func (v *vmacs) Keep(want []node.VMAC) error {
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 		return fmt.Errorf("virtual interfaces: %w", err)
 	}
-	v.known = err == nil
+	complete := err == nil
 	err = removeLinks(list, func(a *netlink.LinkAttrs) bool { return !names[a.Name] })
+	v.known = complete && err == nil // otherwise the next call must look again
 	v.made = slices.DeleteFunc(v.made, func(m node.VMAC) bool { return !slices.Contains(want, m) })
+	maps.DeleteFunc(v.ready, func(m node.VMAC, _ bool) bool { return !slices.Contains(want, m) })
 	return err
 }
 
-// makeVMAC makes an interface, or brings one that is there already to what it is to be.
-func makeVMAC(v node.VMAC, reports *reportFilters) error {
+// makeVMAC makes an interface, or brings one that is there already to what it is to be. An interface that is
+// up may still lack a later step, so only one that was ready before is left alone.
+func makeVMAC(v node.VMAC, ready bool, reports *reportFilters) error {
 	fail := func(err error) error {
 		return fmt.Errorf("virtual interface %s on %s: %w", v.Name, v.Parent, err)
 	}
@@ -149,7 +157,7 @@ func makeVMAC(v node.VMAC, reports *reportFilters) error {
 			if err := netlink.LinkDel(is); err != nil {
 				return fail(err)
 			}
-			is = nil
+			is, ours = nil, false
 		}
 	} else {
 		is = nil
@@ -172,10 +180,16 @@ func makeVMAC(v node.VMAC, reports *reportFilters) error {
 	}
 	reports.attach(is, parent) // before the interface is up
 	moved, err := followVRF(is, parent)
-	if err == nil && !moved && ours && is.Attrs().RawFlags&unix.IFF_UP != 0 {
+	inService := !moved && ours && is.Attrs().RawFlags&unix.IFF_UP != 0
+	if err == nil && inService && ready {
 		return nil
 	}
-	err = errors.Join(err, netlink.LinkSetAlias(is, vmacAlias()+v.Instance), vmacSysctls(v), netlink.LinkSetUp(is))
+	// The interface serves without some of its sysctls. The vrrp worker reports those that differ, so here
+	// their errors only explain another failure.
+	unset := setSysctls(v, inService)
+	if !inService {
+		err = errors.Join(err, netlink.LinkSetAlias(is, vmacAlias()+v.Instance), netlink.LinkSetUp(is))
+	}
 	if v.Addr.IsValid() {
 		a := &netlink.Addr{IPNet: &net.IPNet{IP: v.Addr.Addr().AsSlice(),
 			Mask: net.CIDRMask(v.Addr.Bits(), v.Addr.Addr().BitLen())}}
@@ -185,7 +199,7 @@ func makeVMAC(v node.VMAC, reports *reportFilters) error {
 		err = errors.Join(err, netlink.AddrReplace(is, a))
 	}
 	if err != nil {
-		return fail(err)
+		return fail(errors.Join(err, unset))
 	}
 	waitUp(v.Name, parent)
 	return nil
@@ -254,16 +268,19 @@ func VMACSettings(v node.VMAC) []Setting {
 	if all, _ := os.ReadFile("/proc/sys/net/ipv4/conf/all/rp_filter"); strings.TrimSpace(string(all)) == "1" {
 		list[4].Value = "2" // the greater of the two holds: loose rather than strict
 	}
-	if v.IPv6 { // no address of its own, no router's advice
-		return append(list, Setting{own("ipv6", "addr_gen_mode"), "1"},
-			Setting{own("ipv6", "accept_ra"), "0"}, Setting{own("ipv6", "disable_ipv6"), "0"})
+	list = append(list, Setting{own("ipv6", "addr_gen_mode"), "1"}) // no address of its own
+	if v.IPv6 {
+		return append(list, Setting{own("ipv6", "accept_ra"), "0"}, Setting{own("ipv6", "disable_ipv6"), "0"})
 	}
 	return append(list, Setting{own("ipv6", "disable_ipv6"), "1"})
 }
 
-func vmacSysctls(v node.VMAC) error {
+func setSysctls(v node.VMAC, inService bool) error {
 	var errs []error
 	for _, s := range VMACSettings(v) {
+		if !inService && filepath.Base(filepath.Dir(s.Path)) == v.Name {
+			_ = s.write() // even the same value, which then no longer follows conf/default
+		}
 		errs = append(errs, s.Set())
 	}
 	return errors.Join(errs...)

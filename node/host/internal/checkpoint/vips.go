@@ -35,6 +35,14 @@ type VIPs struct {
 	backups  atomic.Pointer[[]string]                 // node.Recovered.Backups, likewise
 	scripts  atomic.Pointer[map[string]bool]          // node.Recovered.Scripts, likewise
 	vmacs    atomic.Pointer[[]node.VMAC]              // node.Recovered.VMACs, likewise
+	sysctls  atomic.Pointer[[]Sysctl]                 // likewise
+}
+
+// Sysctl is a setting of an interface that the worker has changed, and restores when it stops.
+type Sysctl struct {
+	Path   string `json:"path"`
+	Before string `json:"before"`
+	Set    string `json:"set"`
 }
 
 const beatSize = 8 // bytes of an instant
@@ -53,6 +61,7 @@ type heldFile struct {
 	Backups []string                 `json:"backups,omitempty"`
 	Scripts map[string]bool          `json:"scripts,omitempty"`
 	VMACs   []node.VMAC              `json:"vmacs,omitempty"`
+	Sysctls []Sysctl                 `json:"sysctls,omitempty"`
 }
 
 // Open opens the checkpoint in a run directory.
@@ -99,6 +108,7 @@ func (c *VIPs) Recover() (node.Recovered, error) {
 	c.left = h.Table
 	c.signed.Store(&h.Signed)
 	c.vmacs.Store(&h.VMACs)
+	c.sysctls.Store(&h.Sysctls)
 	found := node.Recovered{Held: h.Held, Signed: h.Signed, Leases: c.leases.read(), VMACs: h.VMACs}
 	found.HadBackups = len(h.Backups) > 0 && supervisor.Inherits() != supervisor.InheritNothing
 	if supervisor.AfterUpgrade() { // after any other gap, the scripts may have missed a change
@@ -129,7 +139,7 @@ func (c *VIPs) beat(now time.Duration, e *node.Elector) {
 
 // Save replaces the list of held addresses. It may be called from another goroutine.
 func (c *VIPs) Save(held []node.Held) error {
-	f := heldFile{Boot: supervisor.BootID(), Held: held}
+	f := heldFile{Boot: supervisor.BootID(), Held: held, Sysctls: c.Sysctls()}
 	if name := c.table.Load(); name != nil {
 		f.Table = *name
 	}
@@ -166,6 +176,20 @@ func (c *VIPs) SetTable(name string) (previous string) {
 // SetVMACs records the virtual interfaces.
 func (c *VIPs) SetVMACs(list []node.VMAC) {
 	c.vmacs.Store(&list)
+	c.dirty = true
+}
+
+// Sysctls returns what SetSysctls has recorded, in this worker or the previous one.
+func (c *VIPs) Sysctls() []Sysctl {
+	if list := c.sysctls.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// SetSysctls records the changed sysctls. The list must not be modified afterwards.
+func (c *VIPs) SetSysctls(list []Sysctl) {
+	c.sysctls.Store(&list)
 	c.dirty = true
 }
 

@@ -46,11 +46,7 @@ func (w *worker) Act(a node.Action) {
 	case node.Change:
 		w.change(a.Op)
 	case node.VMACs:
-		w.vmacs.set(a.List)
-		if w.checkpoint != nil {
-			w.checkpoint.SetVMACs(a.List)
-		}
-		w.install.VMACs(a.List)
+		w.setVMACs(a.List)
 	case node.Refuse:
 		w.install.Refuse(a.Addrs)
 	case node.Fence:

@@ -167,7 +167,7 @@ func (w *worker) receive(s *advert.Socket) {
 func (w *worker) dropSocket(s *advert.Socket, err error) {
 	if i := w.iface(s.Interface); i.vrrp[s.Socket] == s {
 		w.closeSocket(i, s)
-		w.report.SetError("VRRP socket on "+i.name, err)
+		w.report.SetError(socketKey(s.Socket, i.name), err)
 	}
 }
 

@@ -27,6 +27,6 @@ func (w *worker) reportsChanged(r rtnetlink.ReportsResult) {
 func (w *worker) followParentMAC(was, is node.Link) {
 	if was.MAC != is.MAC && was.Exists && is.Exists &&
 		slices.ContainsFunc(w.vmacs.list, func(v node.VMAC) bool { return v.Parent == is.Name }) {
-		w.install.VMACs(w.vmacs.list)
+		w.makeVMACs()
 	}
 }

@@ -13,10 +13,16 @@ type vmacs struct {
 	list   []node.VMAC          // nil until the machine has sent one
 	done   map[string]time.Time // when each was created or failed; earlier readings are ignored
 	failed map[string]bool      // retried by housekeeping
+	stray  bool                 // one that is no longer wanted could not be removed; likewise
 }
 
 func (v *vmacs) set(list []node.VMAC) {
-	*v = vmacs{append([]node.VMAC{}, list...), map[string]time.Time{}, map[string]bool{}}
+	v.list, v.done, v.failed = append([]node.VMAC{}, list...), map[string]time.Time{}, map[string]bool{}
+}
+
+// pending reports whether the installer has yet to report on a wanted interface.
+func (v *vmacs) pending() bool {
+	return slices.ContainsFunc(v.list, func(o node.VMAC) bool { return v.done[o.Name].IsZero() })
 }
 
 func (v *vmacs) wants(name string) bool {
@@ -35,22 +41,49 @@ func (v *vmacs) segment(dev string) string {
 	return dev
 }
 
+// setVMACs carries out node.VMACs.
+func (w *worker) setVMACs(list []node.VMAC) {
+	old := w.vmacs.list
+	w.vmacs.set(list)
+	for _, v := range old {
+		if !w.vmacs.wants(v.Name) {
+			w.report.Clear("virtual interface " + v.Name)
+		}
+	}
+	if w.checkpoint != nil {
+		w.checkpoint.SetVMACs(list)
+	}
+	w.makeVMACs()
+}
+
+// makeVMACs has the installer bring the virtual interfaces in line with the list.
+func (w *worker) makeVMACs() {
+	w.noteSysctls(parentSysctls(w.vmacs.list))
+	w.install.VMACs(w.vmacs.list)
+	w.sysctls.checked = time.Time{}
+}
+
 // vmacDone handles the result of creating a virtual interface, and starts watching it.
 func (w *worker) vmacDone(r rtnetlink.VMACResult) {
 	if r.Name == "" {
 		w.report.SetError("virtual interfaces", r.Err)
+		w.vmacs.stray = r.Err != nil
 		return
 	}
-	w.report.SetError("virtual interface "+r.Name, r.Err)
 	v := &w.vmacs
+	if !v.wants(r.Name) {
+		return // a late result for an earlier list
+	}
+	w.report.SetError("virtual interface "+r.Name, r.Err)
 	delete(v.failed, r.Name)
 	if r.Err != nil {
 		v.failed[r.Name] = true
 	}
-	if v.wants(r.Name) && v.done[r.Name].IsZero() {
+	if v.done[r.Name].IsZero() {
 		v.done[r.Name] = time.Now()
 		w.links.Watch(r.Name)
 		w.links.Watch(v.segment(r.Name)) // for its VRF; the machine may have no use for it
+		w.checkSysctls()
 	}
 }
 
@@ -63,7 +96,7 @@ func (w *worker) followVRF(name string) {
 		}
 		own, parent := w.iface(v.Name).state, w.iface(v.Parent).state
 		if own.Index != 0 && parent.Index != 0 && own.VRF != parent.VRF {
-			w.install.VMACs(w.vmacs.list)
+			w.makeVMACs()
 			return
 		}
 	}
@@ -85,7 +118,7 @@ func (w *worker) vmacPending(reading rtnetlink.LinkNews) bool {
 		w.report.Event(node.Entry{Event: node.EventVRRPRepair, Warn: true, Repaired: "interface",
 			Detail: link.Name + " was removed by another program and has been restored"})
 		delete(v.done, link.Name)
-		w.install.VMACs(v.list)
+		w.makeVMACs()
 	}
 	return v.done[link.Name].IsZero()
 }

@@ -69,15 +69,15 @@ type worker struct {
 	notListening []node.NotListening                 // events for the end of this step
 	vips         atomic.Pointer[map[netip.Addr]bool] // all configured VIPs, for the monitors
 
-	install        *rtnetlink.Installer
-	vmacs          vmacs
-	paths          *rtnetlink.PathWatch // nil until there is a route or rule
-	sysctlsChecked time.Time
-	fence          *fencing.Fencer
-	resets         *resets.Suppressor
-	checkpoint     *checkpoint.VIPs // nil without a run directory
-	sync           *syncdaemon.Manager
-	usesVRRP       bool // this daemon has or had instances
+	install    *rtnetlink.Installer
+	vmacs      vmacs
+	paths      *rtnetlink.PathWatch // nil until there is a route or rule
+	sysctls    sysctls
+	fence      *fencing.Fencer
+	resets     *resets.Suppressor
+	checkpoint *checkpoint.VIPs // nil without a run directory
+	sync       *syncdaemon.Manager
+	usesVRRP   bool // this daemon has or had instances
 
 	peers         peers
 	lookout       *lookout.Driver // nil without a cluster or the privilege
@@ -175,6 +175,7 @@ func (w *worker) recover() {
 		w.cfg.Log.Warn("cannot load the list of VIPs that this host held before the "+
 			"vrrp worker restarted", "error", err)
 	}
+	w.sysctls.changed = w.checkpoint.Sysctls()
 	if len(found.Held) > 0 {
 		w.cfg.Log.Info("a previous worker held VIPs", "addresses", len(found.Held), "silent",
 			clock.Instant()-found.Alive)
@@ -296,9 +297,7 @@ func (w *worker) Configure(c *config.Config) {
 	w.watchUnrunnable(c)
 	w.loop.AdaptTimers(c)
 	w.install.Pace(neigh.PacesOf(c))
-	for _, v := range sysctlsOf(c) {
-		w.report.SetError(v.Name(), v.Set())
-	}
+	w.configureSysctls(c)
 	style, left := nft.TableStyleOf(c.Global), ""
 	if w.checkpoint != nil {
 		left = w.checkpoint.SetTable(style.Name)
@@ -340,6 +339,7 @@ func (w *worker) Stopping() { w.fence.Stopping() }
 
 // Stopped waits for queued work and releases the worker's resources.
 func (w *worker) Stopped() {
+	restore := w.releaseSysctls()
 	if w.checkpoint != nil && w.checkpoint.Dirty() {
 		w.install.Remember(w.machine.Held())
 	}
@@ -350,6 +350,7 @@ func (w *worker) Stopped() {
 	for _, err := range <-left {
 		w.report.SetError(err.Error(), err)
 	}
+	w.restoreSysctls(restore)
 	w.fence.Close()
 	for _, i := range w.ifaces {
 		w.closeSockets(i)
@@ -375,8 +376,8 @@ func (w *worker) Housekeep() {
 		w.standbyOwners = list
 		w.loop.StatusChanged()
 	}
-	if len(w.vmacs.failed) > 0 {
-		w.install.VMACs(w.vmacs.list)
+	if len(w.vmacs.failed) > 0 || w.vmacs.stray {
+		w.makeVMACs()
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.ifaces)) {
 		w.syncSockets(w.ifaces[name])
