@@ -26,13 +26,29 @@ func (s *settings) relayDump(sig syscall.Signal, log *slog.Logger) {
 		log.Warn("Cannot write "+name+", because clusterd is not running", "next", "systemctl start clusterd")
 		return
 	}
-	for ; time.Since(asked) < 2*time.Second; time.Sleep(10 * time.Millisecond) {
-		if text, err := os.ReadFile(from); err == nil {
-			if err := dropin.WriteDump(s.dumpPath(name), text, s.dumpMode(from)); err != nil {
-				log.Warn("Cannot write "+name, "error", err)
-			}
-			return
+	to := s.dumpPath(name) // while the member writes
+	text, err := awaitDump(from, asked)
+	if err == nil {
+		err = dropin.WriteDump(to, text, s.dumpMode(from))
+	}
+	if err != nil {
+		log.Warn("Cannot write "+name, "error", err)
+	}
+}
+
+// awaitDump reads a file as soon as the member has renamed it into place. keepalived-exporter reads the
+// copy 10 ms after its signal, so the pause between attempts is a tenth of the time waited so far.
+func awaitDump(path string, asked time.Time) ([]byte, error) {
+	const limit, shortestPause = 2 * time.Second, 100 * time.Microsecond
+	for {
+		text, err := os.ReadFile(path)
+		waited := time.Since(asked)
+		if err == nil || waited > limit {
+			return text, err
 		}
+		// time.Sleep would take at least a millisecond. A signal that ends the pause early does no harm.
+		pause := syscall.NsecToTimespec(int64(max(waited/10, shortestPause)))
+		_ = syscall.Nanosleep(&pause, nil)
 	}
 }
 
