@@ -95,7 +95,7 @@ type patient struct {
 	service netip.AddrPort // see Finding.Service
 
 	addresses  map[string][]netip.Prefix // see ownAddresses
-	unjudged   []string                  // the lines of Report.Unseen about firewall rules
+	unjudged   []string                  // the lines of Report.Unseen that the checks add
 	redirected []netip.AddrPort          // filled by the filter checks, see ClientPath
 	blocked    []netip.AddrPort          // the TCP services whose clients this host itself drops
 

@@ -60,6 +60,11 @@ func TestGolden(t *testing.T) {
 					fmt.Fprintf(&b, "    -> %s\n", f.Note)
 				}
 			}
+			if d.HasArg("unseen") {
+				for _, line := range r.Unseen {
+					fmt.Fprintf(&b, "not checked: %s\n", line)
+				}
+			}
 			return b.String()
 		})
 	})

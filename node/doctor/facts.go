@@ -70,6 +70,9 @@ type Facts struct {
 	Listened          bool // for adverts
 	Heard             []Heard
 	MSS               int // that the default route announces; 0: what the interface allows
+	// Features are the kernel's answers to probes: "pidfd_open", the nftables expression "notrack" together
+	// with fib, and the IPVS attributes "tun_type" and "tun_flags". One that is not listed is unknown.
+	Features map[string]bool `json:",omitempty"`
 }
 
 // Interface is one of the host.

@@ -16,7 +16,7 @@ import (
 func kernelChecks() []Check {
 	return []Check{
 		{"kernel-version",
-			"Whether the kernel is older than Linux 4.18, or too old for a feature in the configuration",
+			"Whether the kernel is older than Linux 4.18, or lacks a feature that the configuration uses",
 			"features that need a newer kernel do not work",
 			(*patient).checkKernelVersion},
 		{"modules",
@@ -24,7 +24,7 @@ func kernelChecks() []Check {
 			"the parts of the configuration that need the module cannot be applied",
 			(*patient).checkModules},
 		{"nftables",
-			"Whether the kernel supports nftables (the nft program is not required)",
+			"Whether the kernel has nftables, with nft_fib_inet and nft_ct (the nft program is not required)",
 			"if clusterd crashes or hangs, this host keeps answering for its VIPs after a takeover, as it " +
 				"would with keepalived",
 			(*patient).checkNFTables},
@@ -96,6 +96,7 @@ func (p *patient) checkNFTables() {
 				"CAP_NET_ADMIN"
 	}
 	if found == "" {
+		p.checkUntrack()
 		return
 	}
 	p.add(Warning, "", "%s", found).Note = note
@@ -113,6 +114,20 @@ func (p *patient) checkNFTables() {
 			some(leased))
 		f.Why, f.Note = "if clusterd crashes or hangs, this host keeps answering for the VIPs after "+
 			"another director has taken over", note
+	}
+}
+
+// checkUntrack names the modules without which DNAT leads packets past the fence.
+func (p *patient) checkUntrack() {
+	if !p.lacksFeature("notrack") {
+		return
+	}
+	f := p.add(Remark, "", "the kernel cannot load nft_fib_inet or nft_ct, so the fence cannot stop DNAT traffic")
+	f.Why = "if clusterd crashes or hangs, this host keeps serving a VIP's DNAT rules after a takeover"
+	f.Note = "if a VIP has DNAT rules, install both modules; clusterd uses them within a minute"
+	if p.sysctl("kernel/modules_disabled") == 1 {
+		f.Note = "kernel.modules_disabled is 1. If a VIP has DNAT rules, list both modules in " +
+			"/etc/modules-load.d/quorate.conf, and reboot"
 	}
 }
 

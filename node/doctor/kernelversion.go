@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 
 	"quorate/config"
 )
@@ -19,10 +20,10 @@ var (
 	oldestKernel = kernelVersion{4, 18}
 	gueKernel    = kernelVersion{5, 2}
 	greKernel    = kernelVersion{5, 3} // also has checksums for GUE
-	pidfdKernel  = kernelVersion{5, 3}
 )
 
-// checkKernelVersion covers the features whose absence causes no error, so that only the version tells.
+// checkKernelVersion covers the features whose absence causes no error. Distributions backport them, so an
+// old version never proves that one is missing.
 func (p *patient) checkKernelVersion() {
 	var have kernelVersion
 	if _, err := fmt.Sscanf(p.Kernel, "%d.%d", &have.major, &have.minor); err != nil {
@@ -37,33 +38,54 @@ func (p *patient) checkKernelVersion() {
 	}
 	for _, v := range p.Config.VirtualServers {
 		for _, r := range v.RealServers {
-			p.checkTunnel(have, r.Tunnel)
+			p.checkTunnel(have, tunnelOf(v, r.LBKind, r.Tunnel))
 		}
 		if s := v.SorryServer; s != nil {
-			p.checkTunnel(have, s.Tunnel)
+			p.checkTunnel(have, tunnelOf(v, s.LBKind, s.Tunnel))
 		}
 	}
-	if len(p.Config.TrackProcesses) > 0 && have.before(pidfdKernel) {
-		p.add(Remark, "", "kernel %s cannot notify clusterd when a process exits; this feature requires %s", p.Kernel,
-			pidfdKernel).Why = "vrrp_track_process takes up to 0.5 s longer to detect that a process has exited"
+	if len(p.Config.TrackProcesses) > 0 && p.lacksFeature("pidfd_open") {
+		p.add(Remark, "", "kernel %s lacks pidfd_open, so it cannot notify clusterd when a process exits",
+			p.Kernel).Why = "vrrp_track_process takes up to 0.5 s longer to detect that a process has exited"
 	}
+}
+
+// tunnelOf returns a server's tunnel options. Without an lvs_method of its own, it has its virtual server's.
+func tunnelOf(v *config.VirtualServer, method config.Value[string], own *config.Tunnel) *config.Tunnel {
+	if method.Set {
+		return own
+	}
+	return v.Tunnel
+}
+
+// lacksFeature reports whether a probe has shown that a feature is missing.
+func (p *patient) lacksFeature(name string) bool {
+	has, known := p.Features[name]
+	return known && !has
 }
 
 func (p *patient) checkTunnel(have kernelVersion, t *config.Tunnel) {
 	if t == nil || t.Type == "ipip" {
 		return
 	}
-	what, need, why := "type "+t.Type, greKernel, "the kernel ignores the tunnel type and sends IPIP packets instead"
+	what, why := "type "+t.Type, "the kernel ignores the tunnel type and sends IPIP packets instead"
+	need, present, missing := greKernel, false, p.lacksFeature("tun_type") // gre has no attribute of its own
 	switch {
-	case t.Type == "gue" && have.before(gueKernel):
-		need = gueKernel
-	case t.Type == "gue" && (t.Csum == "" || t.Csum == "nocsum"):
-		return
-	case t.Type == "gue":
+	case t.Type != "gue":
+	case missing || t.Csum == "" || t.Csum == "nocsum":
+		need, present = gueKernel, p.Features["tun_type"]
+	default:
 		what, why = what+" "+t.Csum, "the kernel ignores the option and sends no tunnel checksum"
+		present, missing = p.Features["tun_flags"], p.lacksFeature("tun_flags")
 	}
-	if have.before(need) {
-		f := p.add(Critical, "", "lvs_method TUN %s needs %s, but the kernel is %s", what, need, p.Kernel)
+	if missing {
+		f := p.add(Critical, "", "kernel %s lacks lvs_method TUN %s, which came with %s", p.Kernel, what, need)
 		f.Why, f.Note = why, "upgrade the kernel, or use lvs_method TUN type ipip"
+		return
+	}
+	unknown := fmt.Sprintf("lvs_method TUN %s: it came with %s, and whether kernel %s has a backport is unknown",
+		what, need, p.Kernel)
+	if !present && have.before(need) && !slices.Contains(p.unjudged, unknown) {
+		p.unjudged = append(p.unjudged, unknown)
 	}
 }

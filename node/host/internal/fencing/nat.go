@@ -23,7 +23,7 @@ func (f *Fencer) noteNAT(passes bool) {
 		c = node.Condition{Remark: true, Text: "the VIP fence cannot stop traffic that DNAT redirects, for " +
 			"example to a container: " + nft.ErrNoUntrack.Error(),
 			Todo: "if this host uses DNAT on a VIP, install the kernel modules nft_fib_inet and nft_ct. " +
-				"clusterd uses them within a minute"}
+				"clusterd uses them within a minute. If they are installed, run clusterctl doctor"}
 	}
 	f.host.Condition("fence for DNAT traffic", c)
 }
