@@ -40,11 +40,14 @@ var linkAttributes = map[string]int{
 	"ipv4/accept_local": 23, "ipv6/addr_gen_mode": unix.IFLA_INET6_ADDR_GEN_MODE,
 }
 
-// write uses netlink for the sysctls in linkAttributes. The kernel offers the others only as files.
+// write uses netlink only if the file is refused, because the kernel then announces a change of the link to
+// every program that watches it.
 func (s Setting) write() error {
+	err := os.WriteFile(s.Path, []byte(s.Value), 0)
 	words := strings.Split(strings.TrimPrefix(s.Path, "/proc/sys/net/"), "/")
-	if len(words) != 4 || words[1] != "conf" || linkAttributes[words[0]+"/"+words[3]] == 0 {
-		return os.WriteFile(s.Path, []byte(s.Value), 0)
+	ofInterface := len(words) == 4 && words[1] == "conf"
+	if err == nil || !ofInterface || linkAttributes[words[0]+"/"+words[3]] == 0 {
+		return err
 	}
 	family, dev, attribute := words[0], words[2], linkAttributes[words[0]+"/"+words[3]]
 	value, err := strconv.ParseInt(s.Value, 10, 32)
