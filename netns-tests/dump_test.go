@@ -40,7 +40,8 @@ func dumpers(t testing.TB, instances int) map[string]embedded {
 	member := embedded{w, filepath.Join(w.dir, "member")}
 	w.check(os.Mkdir(member.dir, 0o755))
 	w.wrapper = []string{"unshare", "--mount", "sh", "-ec", fmt.Sprintf(`mount -t tmpfs lib /var/lib
-ln -s %s /var/lib/quorate; ln -s %s /run/quorate; echo $$ >%s/pid; exec "$@"`, w.stateDir("d1"), runDir, member.dir), "sh"}
+ln -s %s /var/lib/quorate; ln -s %s /run/quorate; echo $$ >%s/pid; exec "$@"`,
+		w.stateDir("d1"), runDir, member.dir), "sh"}
 	w.start("d1", "env", "TMPDIR="+member.dir, w.keepalivedProgram(true), "-nl", "-f", file)
 	w.eventually(20*time.Second, "keepalived holds its place", func() string {
 		return lacks(w.logOf("d1"), "This host is a cluster member")
@@ -70,7 +71,8 @@ func (e embedded) dump(sig syscall.Signal, name string) time.Duration {
 	}
 }
 
-var dumpSignals = map[string]syscall.Signal{"keepalived.data": syscall.SIGUSR1, "keepalived.stats": syscall.SIGUSR2}
+var dumpSignals = map[string]syscall.Signal{"keepalived.data": syscall.SIGUSR1,
+	"keepalived.stats": syscall.SIGUSR2}
 
 // Every signal to a member's keepalived brings a new, complete dump.
 func TestDumpsOfMember(t *testing.T) {

@@ -54,7 +54,9 @@ func TestReadOnlySysctls(t *testing.T) {
 		s, err = hosttest.Sample("eth0", w.lab.Host("client").Addr(), vip)
 		return err
 	}))
-	w.eventually(5*time.Second, "ARP replies", func() string { return either(len(s.Since(time.Time{})) > 20, "", "few") })
+	w.eventually(5*time.Second, "ARP replies", func() string {
+		return either(len(s.Since(time.Time{})) > 20, "", "too few")
+	})
 	for _, a := range s.Since(time.Time{}) {
 		if a.From != [6]byte{0, 0, 0x5e, 0, 1, 51} {
 			t.Fatalf("% x answers for the VIP", a.From)

@@ -122,7 +122,8 @@ func (p *patient) checkUntrack() {
 	if !p.lacksFeature("notrack") {
 		return
 	}
-	f := p.add(Remark, "", "the kernel cannot load nft_fib_inet or nft_ct, so the fence cannot stop DNAT traffic")
+	f := p.add(Remark, "",
+		"the kernel cannot load nft_fib_inet or nft_ct, so the fence cannot stop DNAT traffic")
 	f.Why = "if clusterd crashes or hangs, this host keeps serving a VIP's DNAT rules after a takeover"
 	f.Note = "if a VIP has DNAT rules, install both modules; clusterd uses them within a minute"
 	if p.sysctl("kernel/modules_disabled") == 1 {

@@ -83,8 +83,8 @@ func (p *patient) checkTunnel(have kernelVersion, t *config.Tunnel) {
 		f.Why, f.Note = why, "upgrade the kernel, or use lvs_method TUN type ipip"
 		return
 	}
-	unknown := fmt.Sprintf("lvs_method TUN %s: it came with %s, and whether kernel %s has a backport is unknown",
-		what, need, p.Kernel)
+	unknown := fmt.Sprintf("lvs_method TUN %s: it came with %s, and whether kernel %s has a backport "+
+		"is unknown", what, need, p.Kernel)
 	if !present && have.before(need) && !slices.Contains(p.unjudged, unknown) {
 		p.unjudged = append(p.unjudged, unknown)
 	}

@@ -130,7 +130,8 @@ func TestSysctlsRestoredAfterCrash(t *testing.T) {
 	runDir := t.TempDir()
 	argv := directorArgv(t, bothFamilies, sysctlConf(t, "use_vmac", "10.9.0.100"), runDir)
 	d := startConfined(t, bothFamilies, strictHost+`echo 2 >/proc/sys/net/ipv4/conf/eth0/arp_ignore
-"$@" & until grep -qs 10.9.0.100 `+runDir+`/vrrp-held.json; do sleep 0.05; done; kill -9 $!; wait || true`, argv...)
+"$@" & until grep -qs 10.9.0.100 `+runDir+`/vrrp-held.json; do sleep 0.05; done
+kill -9 $!; wait || true`, argv...)
 	d.awaitLog(t, "a previous worker held VIPs")
 	hosttest.Eventually(t, 10*time.Second, func() bool {
 		return strings.Contains(d.log.String(), "still on this host")

@@ -20,7 +20,8 @@ func TestFeatures(t *testing.T) {
 	if !hosttest.InNetns(t) {
 		return
 	}
-	const text = "vrrp_instance V {\n interface lo\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1\n }\n}\n" +
+	const text = "vrrp_instance V {\n interface lo\n virtual_router_id 1\n" +
+		" virtual_ipaddress {\n 10.0.0.1\n }\n}\n" +
 		"virtual_server 10.0.0.1 80 {\n real_server 10.0.0.2 80 {\n }\n}\n"
 	c, _ := config.Parse("c", config.Files{"c": text}, config.Options{})
 	current := oldkernel.Simulated() == ""
@@ -43,8 +44,9 @@ func TestFeatures(t *testing.T) {
 	hosttest.Must(t, err)
 	s := ipvs.Service{Key: ipvs.Key{Protocol: ipvs.TCP, Addr: netip.MustParseAddr("10.0.0.1"), Port: 80},
 		Scheduler: "rr"}
-	hosttest.Must(t, b.Apply([]ipvs.Op{{Kind: ipvs.AddService, Service: s}, {Kind: ipvs.AddDestination, Service: s,
-		Destination: ipvs.Destination{Addr: netip.MustParseAddr("10.0.0.2"), Port: 80, Forward: ipvs.Direct}}}))
+	d := ipvs.Destination{Addr: netip.MustParseAddr("10.0.0.2"), Port: 80, Forward: ipvs.Direct}
+	hosttest.Must(t, b.Apply([]ipvs.Op{{Kind: ipvs.AddService, Service: s},
+		{Kind: ipvs.AddDestination, Service: s, Destination: d}}))
 	want["tun_type"], want["tun_flags"] = true, true
 	expect()
 }

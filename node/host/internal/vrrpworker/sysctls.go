@@ -83,7 +83,8 @@ func (w *worker) checkSysctls() {
 		w.loop.Do(func() {
 			s.checking = false
 			for _, detail := range repaired {
-				w.report.Event(node.Entry{Event: node.EventVRRPRepair, Repaired: "sysctl", Warn: true, Detail: detail})
+				w.report.Event(node.Entry{Event: node.EventVRRPRepair, Repaired: "sysctl", Warn: true,
+					Detail: detail})
 			}
 			w.reportSysctls(refused)
 		})
@@ -133,8 +134,8 @@ func (w *worker) reportSysctls(refused []refusal) {
 		}
 	}
 	w.report.SetCondition("sysctls", refusedCondition(needed, ""))
-	note := refusedCondition(routers,
-		". If an IPv6 router advertises on this network, virtual interfaces may take addresses and routes from it")
+	note := refusedCondition(routers, ". If an IPv6 router advertises on this network, "+
+		"virtual interfaces may take addresses and routes from it")
 	note.Remark = true
 	w.report.SetCondition("IPv6 sysctls of virtual interfaces", note)
 }
