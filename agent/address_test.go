@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -109,11 +110,13 @@ func TestAddressIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	d1 := startMember(t, nil, dir, nil)
+	// The advice has the address of this machine if it has only one.
+	advice := regexp.MustCompile(`clusterctl member address d1 (IP|[0-9.]+)$`)
 	says := func() bool {
 		n, err := d1.Node(t.Context())
 		return err == nil && slices.ContainsFunc(n.Conditions, func(c node.Condition) bool {
 			return c.Kind == node.EventPortAddress &&
-				strings.Contains(c.Todo, "clusterctl member address d1 IP")
+				advice.MatchString(c.Todo)
 		})
 	}
 	poll.Eventually(t, "it says so", func() error {

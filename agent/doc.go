@@ -12,6 +12,7 @@
 //	follower    the active generation on disk
 //	overrides   drains, failovers, real server overrides and local changes
 //	membership  joins, removals, changes of address and key
+//	locator     where members run when the member list is wrong; whether this host is a clone
 //	traffic     the last hour of each service's traffic, in memory and copied between directors
 //	auth        connections on the cluster port, callers and roles
 //	httpapi     listeners, request authorisation, audit, dashboard
@@ -40,6 +41,7 @@
 // on the left may be held while taking one on the right:
 //
 //	membership.rekeying -> localstore.mu -> the store's own locks
+//	locator.surveying   -> locator.mu, localstore.mu, the overrides' locks, the locks of peers
 //	follower.stepping   -> follower.mu, workers.mu, the store's own locks
 //	the overrides' locks, except mu -> overrides.mu, follower.mu, workers.mu, notifier.mu, the store's
 //	the store's own locks -> the locks of identity.Trust, inbound.Conns and stream.Streams

@@ -3,6 +3,7 @@ package agent
 import (
 	_ "embed"
 	"net/http"
+	"strings"
 
 	"quorate/agent/internal/httpapi"
 	"quorate/agent/internal/httpreq"
@@ -65,7 +66,7 @@ func (s *Server) routes() []httpapi.Route {
 		route("GET /api/v1/audit", api.Admin, s.events.Audit),
 		route("GET /api/v1/node/audit", api.Admin, s.events.OwnAudit),
 		route("DELETE /api/v1/members/{name}", api.Admin, s.members.HandleRemove),
-		route("POST /api/v1/members/{name}/address", api.Admin, httpreq.JSON(s.members.HandleAddress)),
+		route(addressRoute, api.Admin, httpreq.JSON(s.members.HandleAddress)),
 		route("POST /api/v1/members/{name}/key", api.Admin, s.members.HandleRekey),
 		route("GET /api/v1/debug", api.Admin, s.inspect.HandleDebug),
 		route("GET /api/v1/node/debug", api.Admin, s.inspect.HandleLocalDebug),
@@ -85,6 +86,25 @@ func (s *Server) routes() []httpapi.Route {
 		}),
 	}
 }
+
+// refuseOnClone keeps a clone from making changes, which it would make in its original's name. The change of an address
+// has its own check, because it is how a clone replaces an original that is gone.
+func (s *Server) refuseOnClone(routes []httpapi.Route) []httpapi.Route {
+	for i, r := range routes {
+		if r.Pattern == "/" || strings.HasPrefix(r.Pattern, "GET ") || r.Pattern == addressRoute {
+			continue
+		}
+		routes[i].Serve = func(req *http.Request) (any, error) {
+			if c := s.locator.Clone(); c != nil {
+				return nil, c.Refusal()
+			}
+			return r.Serve(req)
+		}
+	}
+	return routes
+}
+
+const addressRoute = "POST /api/v1/members/{name}/address"
 
 // openAPI describes every request. It is generated from the routes and their types by go test
 // ./agent -run TestOpenAPI -rewrite.

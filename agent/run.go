@@ -53,6 +53,8 @@ func Run(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("cannot listen on the cluster address %s (set in %s): %w", id.Address,
 			filepath.Join(cfg.StateDir, "node.json"), err)
 	}
+	s.locator.SetMissing(membership.IsMissing(id, err))
+	s.locator.Load()
 	sock, err := listenControl(cfg)
 	if err != nil {
 		if tcp != nil {
@@ -70,6 +72,7 @@ func Run(ctx context.Context, cfg Config) error {
 	var wg sync.WaitGroup
 	finish := s.observe(ctx, &wg)
 	s.peers.SyncMembers()
+	wg.Go(func() { s.locator.Run(ctx) })
 	wg.Go(func() { s.keepStoreOpen(ctx) })
 	wg.Go(func() { s.members.Run(ctx) })
 	wg.Go(func() { s.overrides.Watch(ctx) })
@@ -188,6 +191,7 @@ func (s *Server) keepStoreOpen(ctx context.Context) {
 			s.workers.Follow(ctx, st, workers.Mirror{Key: key, Worker: worker, Save: save})
 		}
 	}
+	s.locator.AwaitSurvey()
 	s.store.Run(ctx, localstore.Hooks{
 		Dial: func(ctx context.Context, id uint64, address string) (net.Conn, error) {
 			return s.fleet.Dial(ctx, id, address, identity.ProtoRaft)

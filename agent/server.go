@@ -24,6 +24,7 @@ import (
 	"quorate/agent/internal/leader"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/locator"
 	"quorate/agent/internal/membership"
 	"quorate/agent/internal/monitor"
 	"quorate/agent/internal/notifier"
@@ -105,6 +106,7 @@ type Server struct {
 	connsync   *connsync.Service
 	overrides  *overrides.Service
 	healer     *healer.Service
+	locator    *locator.Service
 	members    *membership.Service
 	storeAdmin *storeadmin.Service
 	configs    *configs.Service
@@ -154,8 +156,11 @@ func newServer(cfg Config) (*Server, error) {
 	s.healer = healer.New(healer.Config{Self: self, Workers: s.workers, Peers: s.peers, Overrides: s.overrides})
 	s.storeAdmin = &storeadmin.Service{Self: self, Store: store, Auth: s.auth, Peers: s.peers,
 		Fleet: s.fleet, Version: cfg.Version}
+	s.locator = locator.New(self, store, s.peers, s.overrides)
+	s.fleet.Locate, s.fleet.MayConnect, s.api.Locator = s.locator.Address, s.locator.MayConnect, s.locator
 	s.members = &membership.Service{Self: self, Store: store, Gate: s.gate, Auth: s.auth, Peers: s.peers,
-		Fleet: s.fleet, Overrides: s.overrides, Procs: cfg.Procs, NoQuorum: s.storeAdmin.FollowMissedMigration}
+		Fleet: s.fleet, Overrides: s.overrides, Procs: cfg.Procs, NoQuorum: s.storeAdmin.FollowMissedMigration,
+		Locator: s.locator}
 	s.inspect = &inspect.Service{Self: self, Workers: s.workers, Fleet: s.fleet, Flows: s.connsync.Sharing.Status}
 	s.traffic = &traffic.Service{Self: self, Workers: s.workers, Fleet: s.fleet}
 	s.keys = advertkeys.Keeper{Self: self}
@@ -197,7 +202,7 @@ func newServer(cfg Config) (*Server, error) {
 		Follow: s.follower.Step, Store: func() (cluster.Store, error) { return store.Get() }}
 	s.configs.Pushes.Open(self.Dir)
 	s.variables = &variables.Service{Store: store, Pushes: s.configs.Pushes}
-	s.api.SetRoutes(s.restrict(s.routes()))
+	s.api.SetRoutes(s.restrict(s.refuseOnClone(s.routes())))
 	if cfg.built != nil {
 		cfg.built(s)
 	}
@@ -221,6 +226,7 @@ func (s *Server) nodeStatus() api.NodeStatus {
 		st.Standalone, st.StoreError, st.Store.HasQuorum, st.Store.Leader = a.File, "", true, id.ID
 	}
 	s.overrides.Describe(&st)
+	s.locator.Describe(&st)
 	st.StaleKeys = s.self.Trust.StaleKeys(st.Store.Members)
 	st.Conditions = slices.Concat(s.self.Conditions(), s.gate.Callers.Conditions(st.Time), st.Conditions,
 		s.monitor.Remarks(), s.healer.Conditions())

@@ -17,6 +17,8 @@ type AddressResult struct {
 	Address string `json:"address"`
 	Here    bool   `json:"here"`  // the host has it
 	Known   bool   `json:"known"` // the member list has it
+	// Sought says that the member does not answer, and that the asked director keeps looking for it at Address.
+	Sought bool `json:"sought,omitempty"`
 }
 
 // RekeyResult says how far a director's new key is.

@@ -64,6 +64,8 @@ type NodeStatus struct {
 	Journal uint64 `json:"journal,omitempty"`
 
 	Removed *Removal `json:"removed,omitempty"` // it is no member any more
+	// Location is set if a member is not where the member list has it, or has a clone.
+	Location *Location `json:"location,omitempty"`
 	// how the cluster went on without those who were lost
 	Recovered  *Recovery      `json:"recovered,omitempty"`
 	Store      cluster.Status `json:"store"`

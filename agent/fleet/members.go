@@ -32,6 +32,10 @@ type Members struct {
 	Sources func(name string) []netip.Addr
 	// Next is the address that a member is to have instead of its present one; empty: none.
 	Next func(m cluster.Member) string
+	// Locate returns where a member runs, which the member list may not have yet. nil trusts the list.
+	Locate func(m cluster.Member) string
+	// MayConnect says why no connection other than one for API requests may be opened. nil allows all.
+	MayConnect func() error
 	// Timeout is how long Reports waits for a member. The default is StatusBudget.
 	Timeout time.Duration
 	// Journals returns the events of the members that answered in reports. Without it, a status has no causes.
@@ -52,6 +56,14 @@ func (f *Members) Dial(ctx context.Context, id uint64, address, proto string) (n
 	m, ok := f.Trust.Member(id)
 	if !ok {
 		return nil, api.Errorf(api.CodeDenied, "member %d at %s is not in the member list", id, address)
+	}
+	if f.MayConnect != nil && proto != identity.ProtoHTTP {
+		if err := f.MayConnect(); err != nil {
+			return nil, err
+		}
+	}
+	if f.Locate != nil && address == m.Address {
+		address = f.Locate(m)
 	}
 	cfg := identity.ClientTLS(f.Self().Cert, m.Key, proto,
 		func() error { return identity.Mismatch(m, address) })

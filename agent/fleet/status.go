@@ -88,7 +88,7 @@ func (f *Members) Status(ctx context.Context) *health.Status {
 
 func (f *Members) look(ctx context.Context) *health.Status {
 	self := f.Self()
-	if st := f.Own(); st.Removed != nil {
+	if st := f.Own(); st.Removed != nil || st.Location != nil && st.Location.Clone != nil {
 		return health.Merge(self.Name, []health.Report{{Member: self.Self(), Status: &st}}, f.Now())
 	}
 	reports := f.Reports(ctx)

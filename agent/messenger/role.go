@@ -43,7 +43,7 @@ func (m *Messenger) role(ctx context.Context) role {
 		}
 		return role{now.Leader == self, time.Since(m.whole)}
 	}
-	if began.Sub(m.led) < leaderless || !m.wanted.Load() || m.cfg.Fleet.Own().Removed != nil {
+	if began.Sub(m.led) < leaderless || !m.wanted.Load() || isOutside(m.cfg.Fleet.Own()) {
 		return role{}
 	}
 	if now.Etcd == nil {
@@ -53,6 +53,12 @@ func (m *Messenger) role(ctx context.Context) role {
 		return o.ID < self && !slices.Contains(away, o.ID)
 	})
 	return role{first, time.Since(m.whole)}
+}
+
+// isOutside reports whether a host must leave the alerts to the members: it was removed, or is a running member's clone.
+func isOutside(st api.NodeStatus) bool {
+	isClone := st.Location != nil && st.Location.Clone != nil && st.Location.Clone.OriginalRuns
+	return st.Removed != nil || isClone
 }
 
 // standsInForLossy reports whether this director sends because another one loses packets. Leadership then changes too

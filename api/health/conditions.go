@@ -145,7 +145,8 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			if c.Kind == node.EventPathProbe {
 				c = weighProbe(c, clientsOf(reports, c.Subject))
 			}
-			f := finding{Condition: c, known: r.Member.Name == s.From, peer: name}
+			f := finding{Condition: c, known: r.Member.Name == s.From, peer: name,
+				remedies: addressRemedies(c, r)}
 			if name != "" && slices.Contains(elsewhere, c.Kind) {
 				f.Text = named(c, name)
 				if c.Kind == node.EventVRRPClaimed && r.reportsLoss() { // the other one has missed its adverts

@@ -68,7 +68,7 @@ type Status struct {
 type NodeLine struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
-	State   string `json:"state"` // ready, impaired or unreachable
+	State   string `json:"state"` // ready, impaired, unreachable, removed or clone
 	// leader, follower, learner, witness; what the answering member knows
 	Role        string                `json:"role"`
 	Witness     bool                  `json:"witness,omitempty"` // it runs nothing of what is pushed
@@ -170,6 +170,12 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 		s.mergeRemoved(reports[i])
 		return s
 	}
+	if i := slices.IndexFunc(reports, func(r Report) bool {
+		return r.Member.Name == self && r.location().Clone != nil
+	}); i >= 0 {
+		s.mergeClone(reports[i])
+		return s
+	}
 	own := s.chooseView(reports)
 	for _, r := range reports {
 		if r.Status != nil && r.Status.Generation.Saved == s.Generation &&
@@ -178,6 +184,7 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 		}
 	}
 	s.removed = s.mergeRemoval(reports)
+	s.mergeLocations(reports)
 	s.mergeShut(reports)
 	s.mergeQuorum(reports)
 	for _, r := range reports {

@@ -146,6 +146,9 @@ func (p *Page) summary(s *health.Status) string {
 	if s.Removed {
 		return s.From + " was removed from the cluster"
 	}
+	if len(s.Nodes) == 1 && s.Nodes[0].State == "clone" {
+		return "this host is a clone of " + s.From
+	}
 	two, none, unseen := 0, 0, 0
 	for _, v := range s.VIPs {
 		switch {

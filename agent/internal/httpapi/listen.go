@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"quorate/agent/inbound"
 	"quorate/agent/internal/auth"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/locator"
 	"quorate/agent/internal/membership"
 	"quorate/api"
 	"quorate/cluster/raftstore"
@@ -78,6 +80,7 @@ func (s *Server) accept(ctx context.Context, wg *sync.WaitGroup, l net.Listener,
 // handshake runs the TLS handshake and hands the connection to the owner of its protocol.
 func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q queues) {
 	cfg := identity.ServerTLS(s.Self.ID().Cert) // for each connection, because the key can change
+	cfg.NextProtos = append([]string{locator.Proto}, cfg.NextProtos...)
 	isBrowser := false
 	cfg.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 		c, err := q.dashboard.tls(h)
@@ -89,7 +92,7 @@ func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q
 	err := c.HandshakeContext(hctx)
 	cancel()
 	if err != nil {
-		if !errors.Is(err, context.Canceled) {
+		if !errors.Is(err, context.Canceled) && !s.isMisdirected(g, err) {
 			s.Self.Log.Debug("refused a connection", "peer", c.RemoteAddr().String(), "error", err)
 			s.Gate.RejectHandshake(g.RemoteAddr().String())
 		}
@@ -104,6 +107,12 @@ func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q
 	cs := c.ConnectionState()
 	s.Self.Trust.Shown(identity.PeerKeys(cs))
 	m, known := s.Gate.Recognise(g, cs)
+	if cs.NegotiatedProtocol == locator.Proto {
+		if !s.Locator.Answer(ctx, c) {
+			s.Gate.RejectUnknown(g, cs)
+		}
+		return
+	}
 	// Some clients do not use ALPN.
 	isHTTP := cs.NegotiatedProtocol == identity.ProtoHTTP || cs.NegotiatedProtocol == ""
 	if isHTTP {
@@ -135,6 +144,14 @@ func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q
 	default:
 		q.unknown.Push(ctx, c)
 	}
+}
+
+// isMisdirected reports whether a member has ended a handshake itself. It expects another member's key if this host has
+// taken that member's address, and must not be reported as a flood.
+func (s *Server) isMisdirected(c net.Conn, handshake error) bool {
+	var alert *net.OpError
+	from, _ := netip.ParseAddrPort(c.RemoteAddr().String())
+	return errors.As(handshake, &alert) && alert.Op == "remote error" && s.Peers.IsMemberSource(from.Addr().Unmap())
 }
 
 // allowPauses lifts the TCP_USER_TIMEOUT of fleet.Listen, which also ends a connection whose client has stopped

@@ -15,6 +15,7 @@ import (
 	"quorate/agent/internal/httpreq"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/locator"
 	"quorate/agent/internal/peers"
 	"quorate/api"
 	"quorate/cluster"
@@ -32,12 +33,13 @@ type Route struct {
 
 // Server serves the API.
 type Server struct {
-	Self  *local.Self
-	Store *localstore.Manager
-	Gate  *auth.Gate
-	Auth  *auth.Authenticator
-	Peers *peers.Set
-	Procs *procs.Governor
+	Self    *local.Self
+	Store   *localstore.Manager
+	Gate    *auth.Gate
+	Auth    *auth.Authenticator
+	Peers   *peers.Set
+	Procs   *procs.Governor
+	Locator *locator.Service
 	// FindGroup returns the raft group of connection sync that a member asks for.
 	FindGroup func(name string) *raftstore.Group
 

@@ -31,6 +31,7 @@ type Self struct {
 	Journal *journal.Journal
 
 	id      atomic.Pointer[identity.Identity]
+	clone   atomic.Bool
 	probing sync.Mutex // write probes share a file name
 
 	mu         sync.Mutex
@@ -66,6 +67,12 @@ func (s *Self) SetID(id *identity.Identity) { s.id.Store(id) }
 
 // SwapID replaces the identity if it is still old.
 func (s *Self) SwapID(old, id *identity.Identity) bool { return s.id.CompareAndSwap(old, id) }
+
+// IsClone reports whether another host was found running with this director's key. See package locator.
+func (s *Self) IsClone() bool { return s.clone.Load() }
+
+// SetClone records the answer of IsClone.
+func (s *Self) SetClone(is bool) { s.clone.Store(is) }
 
 // Name returns the director's name.
 func (s *Self) Name() string { return s.ID().Name }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -37,4 +38,13 @@ func (s *Self) IsVIP(a netip.Addr) bool {
 		}
 	}
 	return slices.Contains(l.addrs, a)
+}
+
+// HasAddress reports whether the host has ip. It returns true if that cannot be determined.
+func HasAddress(ip netip.Addr) bool {
+	all, err := net.InterfaceAddrs()
+	return err != nil || !ip.IsValid() || ip.IsLoopback() || slices.ContainsFunc(all, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.Equal(ip.AsSlice())
+	})
 }

@@ -33,6 +33,7 @@ type Manager struct {
 
 	mu        sync.Mutex
 	store     storage.Store             // nil while closed
+	address   string                    // that the store announces
 	failure   string                    // why it is closed; empty while it is being replaced
 	stop      context.CancelCauseFunc   // makes Run close the store
 	recovery  *recovery                 // for Run to perform once the store is closed

@@ -49,6 +49,11 @@ type Hooks struct {
 func (mgr *Manager) Run(ctx context.Context, h Hooks) {
 	pause := retryMin
 	for ctx.Err() == nil {
+		if mgr.self.IsClone() {
+			mgr.fail(ErrClone)
+			pulse.Sleep(ctx, pulse.Next(retryMin))
+			continue
+		}
 		opened := mgr.self.Now()
 		err := ErrRemoved
 		if mgr.removed == nil { // only Run writes it
@@ -109,7 +114,12 @@ func (mgr *Manager) Attach(st storage.Store, stop context.CancelCauseFunc) (deta
 // openAndFollow opens the store, runs the hooks, and returns why the store was closed.
 func (mgr *Manager) openAndFollow(ctx context.Context, h Hooks) error {
 	id := mgr.self.ID()
-	st, err := mgr.maker.Open(storage.Config{Dir: local.RaftDir(mgr.self.Dir), Self: id.Self(),
+	self := id.Self()
+	self.Address = mgr.announced()
+	mgr.mu.Lock()
+	mgr.address = self.Address
+	mgr.mu.Unlock()
+	st, err := mgr.maker.Open(storage.Config{Dir: local.RaftDir(mgr.self.Dir), Self: self,
 		Key: id.Key, Former: id.Former, Seeds: mgr.self.Members(),
 		Dial: h.Dial, Authorize: h.Authorize, Roster: h.Roster,
 		Rules:  rules.Judge{Now: mgr.self.Now, Cache: mgr.self.Gens.Cache},

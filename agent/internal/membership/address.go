@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
-	"slices"
 	"syscall"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/base/pulse"
@@ -38,27 +37,70 @@ func (s *Service) HandleAddress(r *http.Request, req api.AddressRequest) (any, e
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range s.Self.Members() {
-		if m.Address == req.Address && m.Name != name {
-			return nil, api.Errorf(api.CodeConflict, "the address %s is already used by %s",
-				req.Address, m.Name)
-		}
-	}
-	res := api.AddressResult{Name: name, Address: req.Address}
+	var res api.AddressResult
 	if member.ID == s.Self.ID().ID {
-		err = s.setNextAddress(req.Address)
-		res.Here = hasAddress(api.HostOf(cluster.Member{Address: req.Address}))
-		s.Self.Log.Info("changing this director's address", "address", req.Address, "by", s.Auth.Author(r, ""))
-	} else if res, err = s.Fleet.Client(member).SetAddress(r.Context(), name, req.Address); err != nil {
-		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeTimeout || c == api.CodeNoQuorum {
-			err = api.Errorf(c, "%v", err).
-				WithHint("if %[1]s already has its new address, run this command on %[1]s itself", name)
-		}
+		res, err = s.changeOwnAddress(r, req.Address)
+	} else {
+		res, err = s.changeOtherAddress(r.Context(), member, req.Address)
 	}
-	if err == nil && res.Here && !s.Auth.IsMember(r) {
+	mayGetKnown := member.ID == s.Self.ID().ID || s.hasQuorum()
+	if err == nil && res.Here && mayGetKnown && !s.Auth.IsMember(r) {
 		res.Known = s.awaitAddress(r.Context(), name, req.Address)
 	}
 	return res, err
+}
+
+func (s *Service) changeOwnAddress(r *http.Request, address string) (api.AddressResult, error) {
+	res := api.AddressResult{Name: s.Self.Name(), Address: address,
+		Here: local.HasAddress(api.HostOf(cluster.Member{Address: address}))}
+	for _, m := range s.Self.Members() {
+		if m.Name == res.Name || !api.SameAddress(m.Address, address) {
+			continue
+		}
+		// Hosts can swap their addresses, and the list cannot know that yet.
+		if !res.Here || s.Locator.AnswersAt(r.Context(), m, address) {
+			return res, api.Errorf(api.CodeConflict, "the address %s is already used by %s", address, m.Name)
+		}
+	}
+	if err := s.Locator.Claim(r.Context()); err != nil {
+		return res, err
+	}
+	s.Self.Log.Info("changing this director's address", "address", address, "by", s.Auth.Author(r, ""))
+	return res, s.setNextAddress(address)
+}
+
+// changeOtherAddress forwards the request. If the member cannot be reached, it may have moved already, as this director
+// may have. Then neither knows where the other is, and this director looks for the member at the given address.
+func (s *Service) changeOtherAddress(ctx context.Context, m cluster.Member, address string) (api.AddressResult, error) {
+	if c := s.Locator.Clone(); c != nil {
+		return api.AddressResult{}, c.Refusal()
+	}
+	res := api.AddressResult{Name: m.Name, Address: address, Here: s.Locator.AnswersAt(ctx, m, address)}
+	if (res.Here || !s.hasQuorum()) && !s.Locator.AnswersAt(ctx, m, m.Address) {
+		if err := s.Locator.Expect(m, address); err != nil {
+			return res, api.Errorf(api.CodeStore, "the new address cannot be saved: %v", err)
+		}
+		s.Locator.Survey(ctx)
+		res.Sought = !res.Here
+		return res, nil
+	}
+	if res.Here && !s.hasQuorum() { // it would refuse the request, and listens there already
+		return res, nil
+	}
+	res, err := s.Fleet.Client(m).SetAddress(ctx, m.Name, address)
+	if err == nil {
+		return res, nil
+	}
+	if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeTimeout || c == api.CodeNoQuorum {
+		err = api.Errorf(c, "%v", err).
+			WithHint("if %[1]s already has its new address, run this command on %[1]s itself", m.Name)
+	}
+	return res, err
+}
+
+func (s *Service) hasQuorum() bool {
+	st := s.Store.Current()
+	return st != nil && st.Status().HasQuorum
 }
 
 // setNextAddress saves the address that Listen should switch to.
@@ -79,11 +121,12 @@ func (s *Service) setNextAddress(address string) error {
 func (s *Service) awaitAddress(ctx context.Context, name, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
-	for {
-		if m, _ := s.Self.Member(name); m.Address == address {
+	for began := time.Now(); ; {
+		if m, _ := s.Self.Member(name); api.SameAddress(m.Address, address) {
 			return true
 		}
-		if !pulse.Sleep(ctx, 50*time.Millisecond) {
+		isAlone := time.Since(began) > 3*listenInterval && !s.Locator.HasContact() && !s.hasQuorum()
+		if isAlone || !pulse.Sleep(ctx, 50*time.Millisecond) {
 			return false
 		}
 	}
@@ -109,7 +152,7 @@ func (s *Service) Listen(ctx context.Context, first net.Listener, serve func(net
 	if first != nil {
 		listen(first, s.Self.ID().Address)
 	}
-	for round := 0; ; round++ {
+	for round, missing := 0, false; ; round++ {
 		id := s.Self.ID()
 		var failed error
 		for _, a := range []string{id.Address, id.Next} {
@@ -127,7 +170,9 @@ func (s *Service) Listen(ctx context.Context, first net.Listener, serve func(net
 			s.switchAddress(id)
 			continue
 		}
-		if ctx.Err() == nil && (failed != nil || round%addressCheckEvery == 0) {
+		if ctx.Err() == nil && (failed != nil || missing || round%addressCheckEvery == 0) {
+			missing = IsMissing(id, failed)
+			s.Locator.SetMissing(missing)
 			s.reportReachability(id, failed)
 		}
 		if !pulse.Sleep(ctx, pulse.Next(listenInterval)) {
@@ -156,10 +201,14 @@ func (s *Service) reportReachability(id *identity.Identity, failed error) {
 	c := node.Condition{Kind: node.EventPortAddress}
 	change := "clusterctl member address " + shellescape.Quote(id.Name) + " IP"
 	switch host := api.HostOf(id.Self()); {
-	case !hasAddress(host):
+	case !local.HasAddress(host):
 		c.Text = fmt.Sprintf("this director is unreachable because its cluster address %s is not configured on "+
 			"any interface", id.Address)
 		c.Todo = "if the host's address has changed permanently, run: " + change
+		if guess := s.Locator.Guess(); guess != "" {
+			c.Todo = "if the host's address has changed permanently, run: " +
+				shellescape.QuoteCommand(api.AddressCommand(id.Name, guess))
+		}
 		if next, _, _ := net.SplitHostPort(id.Next); next != "" {
 			c.Todo = fmt.Sprintf("a change of the cluster address to %s is pending. Add that address to "+
 				"an interface, or choose a different one: %s", next, change)
@@ -177,16 +226,16 @@ func (s *Service) reportReachability(id *identity.Identity, failed error) {
 	if id.Next != "" {
 		s.Peers.PublishAddress(id.Next) // for members that have started since
 	}
+	if s.Self.IsClone() { // the address belongs to its original
+		c.Text = ""
+	}
 	s.Self.SetCondition(c, "the cluster port")
 }
 
-// hasAddress reports whether the host has ip. It returns true if that cannot be determined.
-func hasAddress(ip netip.Addr) bool {
-	all, err := net.InterfaceAddrs()
-	return err != nil || !ip.IsValid() || ip.IsLoopback() || slices.ContainsFunc(all, func(a net.Addr) bool {
-		n, ok := a.(*net.IPNet)
-		return ok && n.IP.Equal(ip.AsSlice())
-	})
+// IsMissing reports whether the host lacks its cluster address, given the error from opening the port. With
+// ip_nonlocal_bind there is no error, and for a host name there is only the error.
+func IsMissing(id *identity.Identity, failed error) bool {
+	return errors.Is(failed, syscall.EADDRNOTAVAIL) || !local.HasAddress(api.HostOf(id.Self()))
 }
 
 // IsTemporary reports whether Listen retries after this error from opening the port: the host lacks

@@ -10,6 +10,7 @@ import (
 	"quorate/agent/internal/auth"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/locator"
 	"quorate/agent/internal/overrides"
 	"quorate/agent/internal/peers"
 	"quorate/agent/storage"
@@ -30,6 +31,7 @@ type Service struct {
 	Peers     *peers.Set
 	Fleet     *fleet.Members
 	Overrides *overrides.Service
+	Locator   *locator.Service
 	Procs     *procs.Governor
 	// NoQuorum is given the other members' reports while the open store has no quorum.
 	NoQuorum func(context.Context, storage.Store, []health.Report)

@@ -67,6 +67,17 @@ func (s *Service) changeLocal(edit func(*generations.LocalOverrides) error) erro
 	return nil
 }
 
+// CloneDrain returns the drain of a host that is a clone, or nil.
+func (s *Service) CloneDrain() *node.VIPOrder { return s.localOverrides().Clone }
+
+// SetCloneDrain replaces that drain.
+func (s *Service) SetCloneDrain(o *node.VIPOrder) error {
+	return s.changeLocal(func(l *generations.LocalOverrides) error {
+		l.Clone = o
+		return nil
+	})
+}
+
 func (s *Service) cannotSave(err error) error {
 	return api.Errorf(api.CodeStore, "nothing was changed: cannot save the local change: %v", err).
 		WithHint("%s", identity.Remedy(err, s.Self.Dir))

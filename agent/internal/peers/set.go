@@ -61,7 +61,7 @@ func New(self *local.Self, store *localstore.Manager, w *workers.Set, h Hooks) *
 		keeps: map[string][]string{}, stances: map[string]map[string]isolation.Stance{}}
 	saved, _ := self.Gens.Neighbours() // otherwise the members publish them again
 	for _, n := range saved {
-		s.setSources(n.Name, n.Sources)
+		s.SetSources(n.Name, n.Sources)
 		s.macs[n.Name], s.keeps[n.Name], s.stances[n.Name] = n.MACs, n.Keeps, n.Stances
 	}
 	s.streams = stream.New(stream.Config{Self: self.ID().ID, Heard: s.receive, Answer: h.Answer,
@@ -110,7 +110,11 @@ func (s *Set) receive(from cluster.Member, topic string, data []byte) {
 // worker.
 func (s *Set) SyncMembers() {
 	members := s.self.Members()
-	s.streams.SetMembers(members)
+	if s.self.IsClone() { // its streams would replace those of the original
+		s.streams.SetMembers(nil)
+	} else {
+		s.streams.SetMembers(members)
+	}
 	m := supervisor.Message{Kind: supervisor.KindMembers, Member: s.self.Name()}
 	for _, o := range members {
 		if !o.Witness { // a witness runs no checks

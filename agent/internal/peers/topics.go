@@ -55,7 +55,7 @@ func (s *Set) PublishInstances(list []node.InstanceStatus) {
 	s.publishJSON(topicStances, stances, "this director's priorities")
 	own, _ := net.InterfaceAddrs()
 	sources := advertSources(list, own)
-	s.setSources(s.self.Name(), sources)
+	s.SetSources(s.self.Name(), sources)
 	s.publishJSON(topicSources, sources, "this director's advert source addresses")
 }
 
@@ -126,10 +126,11 @@ func (s *Set) receiveSources(from cluster.Member, data []byte) {
 		s.self.Log.Warn("ignoring invalid advert source addresses from a member", "member", from.Name, "error", err)
 		return
 	}
-	s.setSources(from.Name, sources)
+	s.SetSources(from.Name, sources)
 }
 
-func (s *Set) setSources(name string, sources []netip.Addr) {
+// SetSources records a member's advert source addresses.
+func (s *Set) SetSources(name string, sources []netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(sources) > 0 { // a worker that is starting reports none

@@ -9,6 +9,9 @@ const (
 	Isolated         Code = "member.isolated"
 	RemovedMember    Code = "member.removed"
 	Dropped          Code = "member.dropped"
+	Cloned           Code = "member.cloned"
+	Moved            Code = "member.moved"
+	OldAddress       Code = "config.old-address"
 	Refused          Code = "member.refused"
 	Alone            Code = "member.alone"
 	Drained          Code = "member.drained"
@@ -111,6 +114,7 @@ var table = []Spec{
 	{"config.failed", Warning, Management, notifies, "a director cannot run the active generation",
 		[]Code{"config.behind"}},
 	{"config.none", Remark, NoImpact, 0, "nothing has been pushed yet", nil},
+	{"config.old-address", Warning, Redundancy, notifies, "unicast settings have a director's former address", nil},
 	{"config.provisional", Remark, NoImpact, 0, "the active generation can still be rolled back", nil},
 	{"config.skipped", Warning, Management, notifies, "an invalid line of the configuration is skipped", nil},
 	{"flows.behind", Warning, Redundancy, notifies, "connection sync is behind", nil},
@@ -135,10 +139,12 @@ var table = []Spec{
 	{"lvs.servers-down", Warning, Redundancy, asService | rollsBack, "some real servers are down", nil},
 	{"mail.failed", Remark, NoImpact, 0, "mail cannot be delivered", nil},
 	{"member.alone", Warning, Redundancy, notifies, "a recovery has left only one director", nil},
+	{"member.cloned", Warning, Management, notifies, "a second host has a member's key", nil},
 	{"member.drained", Remark, NoImpact, 0, "a director is drained", nil},
 	{"member.dropped", Warning, Redundancy, notifies, "a director must rejoin after a recovery",
 		[]Code{"cluster.given-up"}},
 	{"member.isolated", Critical, Clients, notifies, "this director hears no other member", nil},
+	{"member.moved", Warning, Management, notifies, "other members lack this director's new address", nil},
 	{"member.refused", Warning, Management, notifies, "a member's messages are rejected", nil},
 	{"member.removed", Warning, Management, notifies, "this director was removed from the cluster", nil},
 	{"member.unreachable", Critical, Redundancy, notifies, "a member does not answer",

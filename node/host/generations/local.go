@@ -26,11 +26,13 @@ type LocalOverrides struct {
 	Undrain *node.VIPOrder `json:"undrain,omitempty"`
 	// Dropped is the drain that this director sets when a member has recovered the cluster without it.
 	Dropped *node.VIPOrder `json:"dropped,omitempty"`
+	// Clone is the drain that a host sets when it finds another one running with its key.
+	Clone *node.VIPOrder `json:"clone,omitempty"`
 }
 
 // VIPOrders returns the VIP overrides in effect, given those of the cluster.
 func (l LocalOverrides) VIPOrders(shared []node.VIPOrder) (list []node.VIPOrder) {
-	for _, o := range []*node.VIPOrder{l.Dropped, l.Drain} { // the first drain applies
+	for _, o := range []*node.VIPOrder{l.Clone, l.Dropped, l.Drain} { // the first drain applies
 		if o != nil {
 			list = append(list, *o)
 		}

@@ -99,6 +99,9 @@ func (d *departure) run(ctx context.Context) (err error) {
 		return console.Usagef("%s is a witness, which runs no configuration; to remove it: clusterctl member remove %s",
 			d.self.Name, shellescape.Quote(d.self.Name))
 	}
+	if err := refuseClone(ctx, d.stateDir, pid != 0 && standalone == ""); err != nil {
+		return err
+	}
 	back, err := d.handBack(ctx)
 	if err != nil {
 		return err

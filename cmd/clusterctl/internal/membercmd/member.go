@@ -163,7 +163,10 @@ after you change the address on the host:
 
   before  Run this command on any director. It takes effect as soon as the host
           gets the new address.
-  after   Run this command on the host whose address changed.
+  after   Run this command on the host whose address changed. If the others have
+          new addresses too, run it there as well. It needs no cluster quorum.
+
+On a clone of a running director, the command is refused.
 
 Nothing restarts, and VRRP and health checks are not affected. The exception is
 a configuration with the old address in unicast_peer or unicast_src_ip. In that
@@ -190,6 +193,9 @@ undrain it.`,
 				switch {
 				case res.Known:
 					console.Say(w, "%s now has the address %s\n", res.Name, res.Address)
+				case res.Sought:
+					console.Say(w, "%s does not answer at %s yet; this director keeps trying that address. "+
+						"If you have not done so, run the same command on %[1]s\n", res.Name, res.Address)
 				case res.Here:
 					console.Say(w, "%s now has the address %s, but the cluster's member list still shows "+
 						"the old one. The list is updated automatically once that director can reach a "+
@@ -270,8 +276,8 @@ func warnOldAddress(ctx context.Context, c *cli.Session, cl *api.Client, st *hea
 // unicastAdvice explains how to change an address that unicast adverts use. A host without the old address
 // is in FAULT until the new one is pushed, and that push is refused until the host has it.
 func unicastAdvice(res api.AddressResult, now string) string {
-	if res.Known || res.Here {
-		return "push a configuration that uses " + now + "; until then " + res.Name + " cannot own a VIP"
+	if res.Known || res.Here || res.Sought {
+		return "clusterctl status prints the command that replaces it; until then " + res.Name + " cannot own a VIP"
 	}
 	return fmt.Sprintf("to avoid an outage:\n"+
 		"    1. clusterctl drain %[1]s\n"+

@@ -21,6 +21,7 @@ import (
 
 func Edit(c *cli.Session) *cobra.Command {
 	p := pusher{c: c}
+	var pairs []string
 	cmd := &cobra.Command{
 		Use: "edit", Short: "edit the active configuration and push it", Args: console.NoArgs,
 		Long: `Open the active generation in the editor named by VISUAL or EDITOR (default:
@@ -30,6 +31,10 @@ nothing, nothing is pushed.
 The exit code is 7 if someone else pushed while you were editing. If the push is
 rejected, your edits remain in the file named in the error message.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			replacements, err := parseReplacements(pairs)
+			if err != nil {
+				return err
+			}
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			g, err := cli.Configuration(ctx, cl, p.local)
 			done()
@@ -41,7 +46,14 @@ rejected, your edits remain in the file named in the error message.`,
 				return console.Usagef("generation %d has per-director includes and cannot be edited as one "+
 					"file: push its source files instead", g.Number)
 			}
-			path, changed, err := runEditor(cmd.Context(), c, text)
+			var path string
+			var changed bool
+			if len(replacements) == 0 {
+				path, changed, err = runEditor(cmd.Context(), c, text)
+			} else if next := replaceAddresses(text, replacements); next != text {
+				path, err = writeTemporary(next)
+				changed = true
+			}
 			if err != nil {
 				return err
 			}
@@ -65,20 +77,16 @@ rejected, your edits remain in the file named in the error message.`,
 	}
 	p.addFlags(cmd)
 	p.addLocalFlag(cmd)
+	cmd.Flags().StringSliceVar(&pairs, "replace-address", nil,
+		"replace IP addresses instead of opening an editor; `OLD=NEW` pairs, separated by commas")
 	return cmd
 }
 
 // runEditor opens text in the user's editor, in a private temporary file. It removes the file if the text
 // is unchanged.
 func runEditor(ctx context.Context, c *cli.Session, text string) (path string, changed bool, err error) {
-	f, err := os.CreateTemp("", "keepalived-*.conf") // only its owner may read it
-	if err != nil {
-		return "", false, err
-	}
-	path = f.Name()
-	_, err = f.WriteString(text)
-	if err := cmp.Or(err, f.Close()); err != nil {
-		return path, false, fmt.Errorf("write %s: %w", path, err)
+	if path, err = writeTemporary(text); err != nil {
+		return path, false, err
 	}
 	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
 	run := exec.CommandContext(ctx, "/bin/sh", "-c", editor+` "$1"`, "sh", path)
@@ -93,6 +101,19 @@ func runEditor(ctx context.Context, c *cli.Session, text string) (path string, c
 		return path, err == nil, err
 	}
 	return path, false, os.Remove(path)
+}
+
+// writeTemporary saves text in a file that only its owner may read.
+func writeTemporary(text string) (path string, err error) {
+	f, err := os.CreateTemp("", "keepalived-*.conf")
+	if err != nil {
+		return "", err
+	}
+	_, err = f.WriteString(text)
+	if err := cmp.Or(err, f.Close()); err != nil {
+		return f.Name(), fmt.Errorf("write %s: %w", f.Name(), err)
+	}
+	return f.Name(), nil
 }
 
 // sameText ignores line ends, which an editor may change without being asked to.

@@ -90,11 +90,12 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 // status prints the verdict first and the problems last, next to the prompt.
 func (v view) status(w io.Writer, s *health.Status) {
 	shorten := headline
-	if s.Removed { // the problem is not repeated
+	isOutside := s.Removed || len(s.Nodes) == 1 && s.Nodes[0].State == "clone"
+	if isOutside { // the problem is not repeated
 		shorten = inFull
 	}
 	console.Say(w, "%s\n", v.paint(s.Verdict, verdictLine(s, shorten)))
-	if s.Removed {
+	if isOutside {
 		console.Say(w, "-> %s\n", s.Problems[0].Todo)
 		return
 	}
