@@ -47,6 +47,9 @@ type Recovery struct {
 	Sources map[string][]netip.Addr `json:"sources,omitempty"`
 	// Backup is when the backup was made that it was restored from; zero: clusterctl recover.
 	Backup time.Time `json:"backup,omitzero"`
+	// Replenished is set when a director is removed although another one stays. A director that is alone afterwards
+	// is not so because of the recovery.
+	Replenished bool `json:"replenished,omitempty"`
 }
 
 // Says tells a lost member, and those who see it, where it belongs. A new member may have its name

@@ -1,6 +1,7 @@
 package localstore
 
 import (
+	"context"
 	"encoding/json"
 	"net/netip"
 	"slices"
@@ -90,6 +91,20 @@ func LastRecovery(st storage.Store) *api.Recovery {
 		return nil
 	}
 	return r
+}
+
+// NoteReplenished updates the record of the last recovery if the cluster has two voting directors again. It is called
+// before a removal, which may end that. Only the leader may write the record.
+func NoteReplenished(ctx context.Context, st storage.Store) error {
+	directors := slices.DeleteFunc(slices.Clone(st.Status().Members),
+		func(m cluster.Member) bool { return m.Witness || m.Learner })
+	r := LastRecovery(st)
+	if r == nil || r.Replenished || len(directors) < 2 {
+		return nil
+	}
+	r.Replenished = true
+	_, err := st.Txn(ctx, cluster.Txn{Then: []cluster.Op{{Key: identity.KeyRecovered, Value: cluster.JSON(r)}}})
+	return err
 }
 
 // lostAliveFor is how long a member dropped by a recovery counts as running after it has connected.

@@ -112,6 +112,9 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 	} else {
 		detail += ", by " + by
 	}
+	if err := localstore.NoteReplenished(ctx, st); err != nil {
+		s.Self.Log.Warn("cannot record that the directors lost in the recovery were replaced", "error", err)
+	}
 	// A leader that is asked to remove itself only hands over, and its successor starts again. There is no
 	// time for both to wait for the VIPs.
 	if handsOver := st.Status().Etcd == nil && m.ID == s.Self.ID().ID; !handsOver {
