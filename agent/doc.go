@@ -23,8 +23,8 @@
 // # Listeners
 //
 // One TLS listener on the member's address serves the store (ALPN quorate-raft/1), connection sync,
-// the streams (quorate-stream/1) and the API (http/1.1). RunDir/ctl.sock serves the same API to
-// root
+// the streams (quorate-stream/1), the locator (quorate-locate/1) and the API (http/1.1).
+// RunDir/ctl.sock serves the same API to root
 // and to a group that root has chosen; the kernel identifies the user. Writes that a member
 // proposes
 // to the leader must pass the same rules as API requests (package rules).

@@ -148,3 +148,27 @@ func TestCloneOutlivesOriginal(t *testing.T) {
 	}
 	w.prints("d2", "member list", 0, addresses["n1"])
 }
+
+// A director that is seen at other addresses than its own is no clone.
+func TestNoCloneAtOtherAddresses(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "d1", "d2")
+	w.formServing(w.write("site.conf", siteConf(false, "d1", "d2")), "d1", "d2")
+	for _, script := range []string{
+		// Its connections leave from a second address.
+		"ip address add 192.168.2.31/24 dev eth0; ip route add " + addresses["d2"] + " dev eth0 src 192.168.2.31",
+		// No interface has its cluster address, which leads to it all the same, as with NAT.
+		"ip -4 address flush dev eth0; ip address add 192.168.2.31/24 dev eth0; ip route add local " +
+			addresses["d1"] + " dev lo",
+	} {
+		w.end("d1", "clusterd", syscall.SIGTERM)
+		w.sh("d1", script)
+		w.clusterd("d1")
+		w.ready("d2", "d1", "d2")
+		w.owned(10*time.Second, "d1", vip, "d1", "d2")
+		w.steady(2*time.Second, "d1", vip, "d1", "d2")
+		for _, h := range []string{"d1", "d2"} {
+			w.prints(h, "status", 0, "quorum ok", "!clone")
+		}
+	}
+}
