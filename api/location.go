@@ -61,7 +61,7 @@ func (c Clone) Advice() string {
 		where, address = "the clone at "+c.Host.String(), c.Host.String()
 	}
 	return fmt.Sprintf("on %s: %s. To make it a new director afterwards, run on a member: clusterctl member add NAME "+
-		"--address %s", where, strings.Join(lines, "; "), address)
+		"--address %s", where, strings.Join(lines, "; "), shellescape.Quote(address))
 }
 
 // Refusal is the error for a command that a clone must not run in its original's name.

@@ -80,7 +80,7 @@ func (s *Status) mergeLocations(reports []Report) {
 		for _, c := range r.location().Clones {
 			if !slices.Contains(seen, c.Host) {
 				seen = append(seen, c.Host)
-				s.noteClone(c, "the host", "clusterctl member address "+shellescape.Quote(c.Of)+" "+c.Host.String())
+				s.noteClone(c, "the host", shellescape.QuoteCommand(api.AddressCommand(c.Of, c.Host.String())))
 			}
 		}
 		if r.Member.Name == s.From {
@@ -137,14 +137,14 @@ func (s *Status) noteOutdated(own Report, reports []Report) {
 	})
 	switch {
 	case displaced != "": // the edit would give two directors one address
-		p.Todo = fmt.Sprintf("first follow clusterctl status on %[1]s, whose address another director has taken. If "+
+		p.Todo = fmt.Sprintf("first follow what status says on %[1]s, whose address another director has taken. If "+
 			"%[1]s is down, edit by hand: clusterctl edit --local --force", displaced)
 	case !s.Quorum && len(unknown) > 0: // they would hear no adverts, and become owners too
 		names, are := strings.Join(unknown, ", "), "are"
 		if len(unknown) == 1 {
 			are = "is"
 		}
-		p.Todo = fmt.Sprintf("first follow clusterctl status on %[1]s. Or, if %[1]s %[2]s down: %[3]s", names, are, p.Todo)
+		p.Todo = fmt.Sprintf("first follow what status says on %[1]s. Or, if %[1]s %[2]s down: %[3]s", names, are, p.Todo)
 	case on == "" && adopter >= 0: // a push would be refused
 		p.Todo = "first adopt or discard the local configuration of " + reports[adopter].Member.Name
 	default:
