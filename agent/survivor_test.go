@@ -22,14 +22,17 @@ func TestAloneSinceRecovery(t *testing.T) {
 			ms := realCluster(t, 2)
 			says := func(m *member, want bool) {
 				t.Helper()
-				poll.Eventually(t, fmt.Sprintf("%s is alone since the recovery: %t", m.name, want), func() error {
+				what := fmt.Sprintf("%s is alone since the recovery: %t", m.name, want)
+				isAlone := func(p health.Problem) bool { return p.Code == problem.Alone }
+				poll.Eventually(t, what, func() error {
 					n, err := m.Node(t.Context())
 					if err != nil || len(n.Store.Members) != 1 {
 						return fmt.Errorf("%+v, %w", n, err)
 					}
-					n.Instances = []node.InstanceStatus{{Name: "VI_1", State: "MASTER", VIPs: []string{"10.0.0.100"}}}
+					n.Instances = []node.InstanceStatus{{Name: "VI_1", State: "MASTER",
+						VIPs: []string{"10.0.0.100"}}}
 					st := health.Merge(m.name, []health.Report{{Member: n.Store.Self, Status: n}}, time.Now())
-					if slices.ContainsFunc(st.Problems, func(p health.Problem) bool { return p.Code == problem.Alone }) != want {
+					if slices.ContainsFunc(st.Problems, isAlone) != want {
 						return fmt.Errorf("%+v", st.Problems)
 					}
 					return nil

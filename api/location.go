@@ -60,14 +60,16 @@ func (c Clone) Advice() string {
 	if c.Host.IsValid() {
 		where, address = "the clone at "+c.Host.String(), c.Host.String()
 	}
-	return fmt.Sprintf("on %s: %s. To make it a new director afterwards, run on a member: clusterctl member add NAME "+
-		"--address %s", where, strings.Join(lines, "; "), shellescape.Quote(address))
+	return fmt.Sprintf("on %s: %s. To make it a new director afterwards, run on a member: "+
+		"clusterctl member add NAME --address %s",
+		where, strings.Join(lines, "; "), shellescape.Quote(address))
 }
 
 // Refusal is the error for a command that a clone must not run in its original's name.
 func (c Clone) Refusal() *Error {
 	if c.OriginalRuns {
-		return Errorf(CodeConflict, "nothing was changed: this host is a clone of %s, which is running on another host",
+		return Errorf(CodeConflict,
+			"nothing was changed: this host is a clone of %s, which is running on another host",
 			c.Of).WithHint("%s", c.Advice())
 	}
 	return Errorf(CodeConflict, "nothing was changed: this host is a clone of %s", c.Of).

@@ -73,7 +73,8 @@ func TestClonedDirector(t *testing.T) {
 			w.sh("n1", c.after)
 			w.steady(3*time.Second, "d1", vip, all...)
 			for _, h := range all {
-				w.comesToPrint(5*time.Second, h, "status", "DEGRADED: ", addresses["n1"]+" is a clone of "+c.original,
+				w.comesToPrint(5*time.Second, h, "status", "DEGRADED: ",
+					addresses["n1"]+" is a clone of "+c.original,
 					"!member address")
 			}
 			for _, command := range []string{"member address " + c.original + " " + addresses["n1"], "leave",
@@ -156,7 +157,8 @@ func TestNoCloneAtOtherAddresses(t *testing.T) {
 	w.formServing(w.write("site.conf", siteConf(false, "d1", "d2")), "d1", "d2")
 	for _, script := range []string{
 		// Its connections leave from a second address.
-		"ip address add 192.168.2.31/24 dev eth0; ip route add " + addresses["d2"] + " dev eth0 src 192.168.2.31",
+		"ip address add 192.168.2.31/24 dev eth0; ip route add " + addresses["d2"] +
+			" dev eth0 src 192.168.2.31",
 		// No interface has its cluster address, which leads to it all the same, as with NAT.
 		"ip -4 address flush dev eth0; ip address add 192.168.2.31/24 dev eth0; ip route add local " +
 			addresses["d1"] + " dev lo",

@@ -155,7 +155,8 @@ func TestHostsGetOtherAddresses(t *testing.T) {
 	w.kill("d3")
 	w.clusterd("d3")
 	w.eventually(10*time.Second, "d3 says what is wrong", func() string {
-		if r := w.tryCtl("d3", "status"); !strings.Contains(r.out, "clusterctl member address d3 192.168.2.32") {
+		if r := w.tryCtl("d3", "status"); !strings.Contains(r.out,
+			"clusterctl member address d3 192.168.2.32") {
 			return r.String()
 		}
 		return ""

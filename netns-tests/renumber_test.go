@@ -101,8 +101,9 @@ func siteConf(unicast bool, hosts ...string) string {
 	if unicast {
 		lines += "    unicast_peer {\n" + peers + "    }\n"
 	}
-	return "vrrp_instance VI_1 {\n    interface eth0\n    virtual_router_id 51\n    advert_int 0.5\n    version 3\n" +
-		lines + "    virtual_ipaddress {\n        " + vip.String() + "/24\n    }\n}\n"
+	return "vrrp_instance VI_1 {\n    interface eth0\n    virtual_router_id 51\n" +
+		"    advert_int 0.5\n    version 3\n" + lines +
+		"    virtual_ipaddress {\n        " + vip.String() + "/24\n    }\n}\n"
 }
 
 // failsOver stops the owner, and expects the next director to take the VIP.
@@ -156,7 +157,8 @@ func TestAllHostsGetOtherAddresses(t *testing.T) {
 				}
 			}
 			for _, h := range c.hosts {
-				w.comesToPrint(15*time.Second, "d1", "member list", h+"    "+c.next[h]+":8377", "!ffff", "!NO QUORUM")
+				w.comesToPrint(15*time.Second, "d1", "member list", h+"    "+c.next[h]+":8377",
+					"!ffff", "!NO QUORUM")
 			}
 			w.ready("d1", c.hosts...)
 			if c.unicast {
@@ -176,12 +178,14 @@ func TestUnicastAddressesWithoutQuorum(t *testing.T) {
 	w := newWorld(t, hosts...)
 	w.formServing(w.write("site.conf", siteConf(true, hosts...)), hosts...)
 	for _, h := range hosts {
-		w.nft(h, "table inet closed { chain in { type filter hook input priority 0; tcp dport 8377 reject; }; }")
+		w.nft(h,
+			"table inet closed { chain in { type filter hook input priority 0; tcp dport 8377 reject; }; }")
 	}
 	w.bootWith(next, hosts...)
 	w.follow("d1", "port.address")
 	// d2 would not hear d1, so the edit is no remedy yet.
-	w.comesToPrint(5*time.Second, "d1", "status", "if d2 is down: clusterctl edit --local --force --replace-address")
+	w.comesToPrint(5*time.Second, "d1", "status",
+		"if d2 is down: clusterctl edit --local --force --replace-address")
 	if slices.ContainsFunc(w.diagnosis("d1").Problems, func(p apihealth.Problem) bool {
 		return p.Code == "config.old-address" && len(p.Remedies) > 0
 	}) {

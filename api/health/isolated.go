@@ -101,10 +101,10 @@ func (s *Status) ownRemedy(reports []Report) string {
 // suspect then, and knows nothing of the others. One that another host answers is not cut off.
 func (s *Status) alone(reports []Report) bool {
 	self := slices.IndexFunc(reports, func(r Report) bool { return r.Member.Name == s.From })
-	if self < 0 || reports[self].hasMoved() { // the others may have moved too
+	if self < 0 || len(reports) < 2 || reports[self].hasMoved() { // the others may have moved too
 		return false
 	}
-	return len(reports) > 1 && !reports[self].Met.IsValid() && !slices.ContainsFunc(reports, func(r Report) bool {
+	return !reports[self].Met.IsValid() && !slices.ContainsFunc(reports, func(r Report) bool {
 		return r.Member.Name != s.From && (r.Status != nil || r.Denied || r.Echo != EchoSilent ||
 			slices.ContainsFunc(r.Elsewhere(reports[self], reports),
 				func(a netip.Addr) bool { return !slices.Contains(reports[self].Mute, a) }))

@@ -59,15 +59,17 @@ func (s *Status) noteClone(c api.Clone, host, takeOver string) {
 	}
 	text := fmt.Sprintf("%s is a clone of %s: it has the same key", host, c.Of)
 	if !c.OriginalRuns {
-		s.note(Degraded, problem.Cloned, c.Of, text+". The original no longer answers. The clone does not vote, and "+
-			"takes a VIP only if no director does", fmt.Sprintf("if the original is gone for good, run on the clone: "+
-			"%s. Otherwise start the original. Then, %s", takeOver, c.Advice())).as(on)
+		text += ". The original no longer answers. The clone does not vote, and takes a VIP only if no " +
+			"director does"
+		s.note(Degraded, problem.Cloned, c.Of, text, "if the original is gone for good, run on the clone: "+
+			takeOver+". Otherwise start the original. Then, "+c.Advice()).as(on)
 		return
 	}
 	if c.Original.IsValid() {
 		text += " as the host at " + c.Original.String()
 	}
-	p := s.note(Degraded, problem.Cloned, c.Of, text+". The clone takes no VIP and does not vote", c.Advice()).as(on)
+	text += ". The clone takes no VIP and does not vote"
+	p := s.note(Degraded, problem.Cloned, c.Of, text, c.Advice()).as(on)
 	for _, command := range c.Clearing() {
 		p.fix(cmp.Or(on, "this host"), command...)
 	}
@@ -97,9 +99,9 @@ func (s *Status) noteMove(own Report, reports []Report) {
 		return
 	}
 	names := strings.Join(silent, ", ")
-	p := s.note(Degraded, problem.Moved, s.From, fmt.Sprintf("%s has the new address %s, and cannot tell %s", s.From,
-		command[len(command)-1], names), fmt.Sprintf("on %s: %s. Then run clusterctl status there", names,
-		shellescape.QuoteCommand(command))).of(s.From)
+	text := fmt.Sprintf("%s has the new address %s, and cannot tell %s", s.From, command[len(command)-1], names)
+	todo := fmt.Sprintf("on %s: %s. Then run clusterctl status there", names, shellescape.QuoteCommand(command))
+	p := s.note(Degraded, problem.Moved, s.From, text, todo).of(s.From)
 	for _, name := range silent {
 		p.fix(name, command...)
 	}
@@ -122,29 +124,32 @@ func (s *Status) noteOutdated(own Report, reports []Report) {
 	}
 	var old, pairs []string
 	for _, c := range changes {
-		old, pairs = append(old, c.Old.String()+" of "+c.Member), append(pairs, c.Old.String()+"="+c.New.String())
+		old = append(old, c.Old.String()+" of "+c.Member)
+		pairs = append(pairs, c.Old.String()+"="+c.New.String())
 	}
 	command, on := []string{"clusterctl", "edit"}, ""
 	if hasLocal := own.Status.Local != nil && own.Status.Local.Config != nil; !s.Quorum || hasLocal {
 		command, on = append(command, "--local", "--force"), s.From
 	}
 	command = append(command, "--replace-address", strings.Join(pairs, ","))
-	p := s.note(Degraded, problem.OldAddress, s.Cluster, "unicast_peer or unicast_src_ip still has the former address "+
-		strings.Join(old, " and "), shellescape.QuoteCommand(command))
+	p := s.note(Degraded, problem.OldAddress, s.Cluster,
+		"unicast_peer or unicast_src_ip still has the former address "+
+			strings.Join(old, " and "), shellescape.QuoteCommand(command))
 	unknown, displaced := unlocated(changes, reports)
 	adopter := slices.IndexFunc(reports, func(r Report) bool {
 		return r.Status != nil && r.Status.Local != nil && r.Status.Local.Config != nil
 	})
 	switch {
 	case displaced != "": // the edit would give two directors one address
-		p.Todo = fmt.Sprintf("first follow what status says on %[1]s, whose address another director has taken. If "+
-			"%[1]s is down, edit by hand: clusterctl edit --local --force", displaced)
+		p.Todo = fmt.Sprintf("first follow what status says on %[1]s, whose address another director has "+
+			"taken. If %[1]s is down, edit by hand: clusterctl edit --local --force", displaced)
 	case !s.Quorum && len(unknown) > 0: // they would hear no adverts, and become owners too
 		names, are := strings.Join(unknown, ", "), "are"
 		if len(unknown) == 1 {
 			are = "is"
 		}
-		p.Todo = fmt.Sprintf("first follow what status says on %[1]s. Or, if %[1]s %[2]s down: %[3]s", names, are, p.Todo)
+		p.Todo = fmt.Sprintf("first follow what status says on %[1]s. Or, if %[1]s %[2]s down: %[3]s",
+			names, are, p.Todo)
 	case on == "" && adopter >= 0: // a push would be refused
 		p.Todo = "first adopt or discard the local configuration of " + reports[adopter].Member.Name
 	default:
@@ -155,12 +160,14 @@ func (s *Status) noteOutdated(own Report, reports []Report) {
 // unlocated returns the directors whose present address is unknown, and one of them whose old address another has taken.
 func unlocated(changes []api.AddressChange, reports []Report) (names []string, displaced string) {
 	for _, r := range reports {
-		isKnown := slices.ContainsFunc(changes, func(c api.AddressChange) bool { return c.Member == r.Member.Name })
+		isKnown := slices.ContainsFunc(changes,
+			func(c api.AddressChange) bool { return c.Member == r.Member.Name })
 		if isKnown || r.Member.Witness || r.Status != nil && !r.location().Missing {
 			continue
 		}
 		names = append(names, r.Member.Name)
-		if slices.ContainsFunc(changes, func(c api.AddressChange) bool { return c.New == api.HostOf(r.Member) }) {
+		if slices.ContainsFunc(changes,
+			func(c api.AddressChange) bool { return c.New == api.HostOf(r.Member) }) {
 			displaced = r.Member.Name
 		}
 	}

@@ -211,7 +211,8 @@ func (s *Status) checkSurvivor(reports []Report) {
 		return
 	}
 	name, st := directors[0].Member.Name, directors[0].Status
-	recent := st.Recovered != nil && !st.Recovered.Replenished && st.Time.Sub(st.Recovered.Time) < aloneOnPurpose
+	recent := st.Recovered != nil && !st.Recovered.Replenished &&
+		st.Time.Sub(st.Recovered.Time) < aloneOnPurpose
 	if recent && slices.ContainsFunc(st.Recovered.Lost, func(m cluster.Member) bool { return !m.Witness }) {
 		s.note(Degraded, problem.Alone, name, fmt.Sprintf("%s is the only director since the recovery at %s, so no member "+
 			"can take over its VIPs", name, api.Day(st.Recovered.Time)), "add a second director: clusterctl member add").of(name)

@@ -151,7 +151,8 @@ func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q
 func (s *Server) isMisdirected(c net.Conn, handshake error) bool {
 	var alert *net.OpError
 	from, _ := netip.ParseAddrPort(c.RemoteAddr().String())
-	return errors.As(handshake, &alert) && alert.Op == "remote error" && s.Peers.IsMemberSource(from.Addr().Unmap())
+	return errors.As(handshake, &alert) && alert.Op == "remote error" &&
+		s.Peers.IsMemberSource(from.Addr().Unmap())
 }
 
 // allowPauses lifts the TCP_USER_TIMEOUT of fleet.Listen, which also ends a connection whose client has stopped

@@ -103,7 +103,8 @@ func NoteReplenished(ctx context.Context, st storage.Store) error {
 		return nil
 	}
 	r.Replenished = true
-	_, err := st.Txn(ctx, cluster.Txn{Then: []cluster.Op{{Key: identity.KeyRecovered, Value: cluster.JSON(r)}}})
+	op := cluster.Op{Key: identity.KeyRecovered, Value: cluster.JSON(r)}
+	_, err := st.Txn(ctx, cluster.Txn{Then: []cluster.Op{op}})
 	return err
 }
 

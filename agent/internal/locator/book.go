@@ -60,7 +60,8 @@ func (b *book) put(id uint64, m move) error {
 	}
 	err := identity.ReplaceFile(filepath.Join(b.self.Dir, bookName), append(cluster.JSON(b.moves), '\n'))
 	if err != nil {
-		b.self.Log.Warn("cannot save a member's new address; it is known only until clusterd restarts", "error", err)
+		b.self.Log.Warn("cannot save a member's new address; it is known only until clusterd restarts",
+			"error", err)
 	}
 	return err
 }

@@ -58,7 +58,8 @@ func (s *Service) become(c *api.Clone) error {
 	if old := s.Overrides.CloneDrain(); old != nil && old.Barred == c.OriginalRuns {
 		return nil
 	}
-	return s.Overrides.SetCloneDrain(&node.VIPOrder{Node: c.Of, By: "clusterd", Why: "this host is a clone of " + c.Of,
+	return s.Overrides.SetCloneDrain(&node.VIPOrder{Node: c.Of, By: "clusterd",
+		Why:  "this host is a clone of " + c.Of,
 		Time: s.Self.Now().UTC(), Local: true, Barred: c.OriginalRuns})
 }
 
@@ -130,7 +131,8 @@ func (s *Service) noteClone(of cluster.Member, from netip.Addr, said api.Clone) 
 		return
 	}
 	if !known {
-		s.Self.Log.Warn("a clone of a member is running", "member", of.Name, "at", from, "next", "clusterctl status")
+		s.Self.Log.Warn("a clone of a member is running", "member", of.Name, "at", from,
+			"next", "clusterctl status")
 	}
 	if s.clones == nil {
 		s.clones = map[cloneKey]sighting{}
@@ -146,6 +148,7 @@ func (s *Service) sightings() (list []api.Clone) {
 	for _, c := range s.clones {
 		list = append(list, c.Clone)
 	}
-	slices.SortFunc(list, func(a, b api.Clone) int { return cmp.Or(a.Host.Compare(b.Host), cmp.Compare(a.Of, b.Of)) })
+	slices.SortFunc(list,
+		func(a, b api.Clone) int { return cmp.Or(a.Host.Compare(b.Host), cmp.Compare(a.Of, b.Of)) })
 	return list
 }

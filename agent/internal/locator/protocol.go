@@ -142,7 +142,8 @@ func (s *Service) Answer(ctx context.Context, c *tls.Conn) (known bool) {
 	return known
 }
 
-func (s *Service) answerMember(ctx context.Context, caller cluster.Member, from netip.Addr, q question, a *answer) {
+func (s *Service) answerMember(ctx context.Context, caller cluster.Member, from netip.Addr,
+	q question, a *answer) {
 	if q.Clone != nil {
 		s.noteClone(caller, from, *q.Clone)
 	}

@@ -107,7 +107,7 @@ func (s *Service) isDue() bool {
 	return s.isDisplaced() || s.Self.IsClone() || searches || unchecked
 }
 
-var errUnchecked = errors.New("this host lacks its recorded address, and no member has confirmed yet that it is no clone")
+var errUnchecked = errors.New("this host lacks its recorded address, and may be a clone")
 
 // MayConnect says why this host must not open a store connection or a stream. Either would replace the original's.
 func (s *Service) MayConnect() error {

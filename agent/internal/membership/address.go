@@ -71,7 +71,8 @@ func (s *Service) changeOwnAddress(r *http.Request, address string) (api.Address
 
 // changeOtherAddress forwards the request. If the member cannot be reached, it may have moved already, as this director
 // may have. Then neither knows where the other is, and this director looks for the member at the given address.
-func (s *Service) changeOtherAddress(ctx context.Context, m cluster.Member, address string) (api.AddressResult, error) {
+func (s *Service) changeOtherAddress(ctx context.Context, m cluster.Member,
+	address string) (api.AddressResult, error) {
 	if c := s.Locator.Clone(); c != nil {
 		return api.AddressResult{}, c.Refusal()
 	}

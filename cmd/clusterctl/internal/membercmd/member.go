@@ -277,7 +277,8 @@ func warnOldAddress(ctx context.Context, c *cli.Session, cl *api.Client, st *hea
 // is in FAULT until the new one is pushed, and that push is refused until the host has it.
 func unicastAdvice(res api.AddressResult, now string) string {
 	if res.Known || res.Here || res.Sought {
-		return "clusterctl status prints the command that replaces it; until then " + res.Name + " cannot own a VIP"
+		return "clusterctl status prints the command that replaces it; until then " + res.Name +
+			" cannot own a VIP"
 	}
 	return fmt.Sprintf("to avoid an outage:\n"+
 		"    1. clusterctl drain %[1]s\n"+

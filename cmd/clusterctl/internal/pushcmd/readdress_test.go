@@ -8,8 +8,10 @@ func TestReplaceAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	const (
-		text = "unicast_src_ip 10.0.0.1\r\nunicast_peer {10.0.0.2} 10.0.0.10 110.0.0.1 \"10.0.0.1/24\" FD00:0::1 fd00::1:2#"
-		want = "unicast_src_ip 10.0.0.2\r\nunicast_peer {10.0.0.1} 10.0.0.10 110.0.0.1 \"10.0.0.2/24\" fd00::9 fd00::1:2#"
+		text = "unicast_src_ip 10.0.0.1\r\nunicast_peer {10.0.0.2} " +
+			"10.0.0.10 110.0.0.1 \"10.0.0.1/24\" FD00:0::1 fd00::1:2#"
+		want = "unicast_src_ip 10.0.0.2\r\nunicast_peer {10.0.0.1} " +
+			"10.0.0.10 110.0.0.1 \"10.0.0.2/24\" fd00::9 fd00::1:2#"
 	)
 	if got := replaceAddresses(text, swap); got != want {
 		t.Errorf("got %q", got)
