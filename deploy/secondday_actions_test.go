@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"quorate/api/health"
 )
 
 // action is a task of an administrator, done with the manual's commands.
@@ -32,6 +34,8 @@ var actions = []action{
 	}},
 	{name: "replace-by-advice", ofKeepalived: true, do: (*day).replaceByAdvice},
 	{name: "renumber", do: (*day).renumber},
+	{name: "renumber-both", do: (*day).renumberBoth},
+	{name: "clone", do: (*day).clone},
 	{name: "change-vip", do: (*day).changeVIP},
 	{name: "rekey", do: func(d *day, x *director) {
 		d.lossless(func() { d.must(d.other(x).name(), "clusterctl member rekey "+x.name()) })
@@ -142,6 +146,51 @@ func (d *day) renumber(x *director) {
 	d.operate("address " + x.name() + " " + x.address)
 	d.must(x.name(), fmt.Sprintf("ip addr del %s/24 dev eth0 && ip addr add %s/24 dev eth0", old, x.address))
 	d.must(other, fmt.Sprintf("clusterctl wait --for=quorum --for=node=%s && clusterctl undrain %[1]s", x.name()))
+}
+
+// renumberBoth boots both hosts with new addresses, of which the cluster knows nothing.
+func (d *day) renumberBoth(first *director) {
+	for _, x := range d.pair {
+		x.address = d.unusedAddress()
+	}
+	d.cyclePower()
+	for _, x := range []*director{first, d.other(first)} {
+		d.followAdvice(x.name(), "port.address", x.name())
+	}
+	d.await(time.Minute, func() error { // a host that hears no adverts must be told where the other one is
+		for _, x := range d.pair {
+			st, _ := d.status(x.name())
+			if slices.ContainsFunc(st.Problems, func(p health.Problem) bool {
+				return p.Code == "member.moved" && len(p.Remedies) > 0
+			}) {
+				d.followAdvice(x.name(), "member.moved", x.name())
+			}
+		}
+		_, err := d.try(first.name(), "clusterctl wait --for=quorum --timeout 5s")
+		return err
+	})
+}
+
+// clone boots a copy of a running director with another address. Clients must not notice it, and neither must they
+// notice an attempt to remove quorate from it.
+func (d *day) clone(x *director) {
+	address := d.unusedAddress()
+	d.operate("clone "+x.name()+" clone", "address clone "+address)
+	d.lossless(func() {
+		d.operate("power_on clone")
+		d.awaitBoot("clone")
+		d.awaitAdvice(d.other(x).name(), "DEGRADED")
+		d.must("clone", "! clusterctl member address "+x.name()+" "+address+" && ! clusterctl leave --force")
+		if d.converted {
+			d.must("clone", "! bash distro.sh remove quorate")
+		}
+		d.must("clone", "sleep 4 && ! ip -o addr | grep -F "+d.vip)
+		d.followAdvice("clone", "member.cloned", address)
+		d.operate("power_off clone", "power_on clone")
+		d.awaitBoot("clone")
+		d.must("clone", "bash distro.sh remove quorate && sleep 4 && ! ip -o addr | grep -F "+d.vip)
+	})
+	d.operate("power_off clone")
 }
 
 // changeVIP edits and reloads each host's file on a converted pair, and pushes on a new one.

@@ -206,20 +206,24 @@ func (d *day) status(host string) (st health.Status, err error) {
 	return st, nil
 }
 
-// followAdvice waits until status on a host has a problem of a kind, and runs its remedies on the hosts that they name.
-func (d *day) followAdvice(host, kind string) {
+// followAdvice waits until status on a host has a problem of a kind, and runs its remedies there. on is how they
+// must name the host.
+func (d *day) followAdvice(host, kind, on string) {
 	d.Helper()
 	var found health.Problem
 	d.await(time.Minute, func() error {
 		st, err := d.status(host)
 		for _, found = range st.Problems {
-			if string(found.Kind) == kind && len(found.Remedies) > 0 {
+			if string(found.Code) == kind && len(found.Remedies) > 0 {
 				return nil
 			}
 		}
-		return fmt.Errorf("%s has no remedy for %s: %w", host, kind, err)
+		return fmt.Errorf("%s has no remedy for %s: %v, %+v", host, kind, err, st.Problems)
 	})
 	for _, r := range found.Remedies {
+		if r.On != on {
+			d.Fatalf("the remedy %q is for %s, want %s", r.Command, r.On, on)
+		}
 		d.must(host, shellescape.QuoteCommand(r.Command))
 	}
 }

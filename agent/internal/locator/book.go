@@ -36,13 +36,18 @@ type book struct {
 	listed map[uint64]string // the addresses in the member list, at the last follow
 }
 
-func (b *book) load() {
-	self := b.self
-	data, err := os.ReadFile(filepath.Join(self.Dir, bookName))
-	var saved map[uint64]move
+// readMoves returns the moves that a state directory has, by member ID.
+func readMoves(dir string) (saved map[uint64]move, err error) {
+	data, err := os.ReadFile(filepath.Join(dir, bookName))
 	if err == nil {
 		err = json.Unmarshal(data, &saved)
 	}
+	return saved, err
+}
+
+func (b *book) load() {
+	self := b.self
+	saved, err := readMoves(self.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		self.Log.Warn("cannot read the members' new addresses", "file", bookName, "error", err)
 	}
