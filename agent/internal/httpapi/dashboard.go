@@ -67,10 +67,16 @@ func (d *dashboard) start(wg *sync.WaitGroup) (stop func()) {
 	}
 }
 
-// tls returns the configuration for a browser, or nil for other clients. Browsers do not accept the
-// directors' Ed25519 certificates.
+// expectsMemberKey reports whether a client must get the director's own Ed25519 certificate. Prometheus asks for it by
+// name. Members and clusterctl, of every release, offer only TLS 1.3 and at most one protocol.
+func expectsMemberKey(h *tls.ClientHelloInfo) bool {
+	isOurs := slices.Equal(h.SupportedVersions, []uint16{tls.VersionTLS13}) && len(h.SupportedProtos) <= 1
+	return slices.Contains(h.SignatureSchemes, tls.Ed25519) && (isOurs || h.ServerName == identity.ServerName)
+}
+
+// tls returns the configuration with the dashboard's certificate, or nil for a client that expects the member's key.
 func (d *dashboard) tls(h *tls.ClientHelloInfo) (*tls.Config, error) {
-	if slices.Contains(h.SignatureSchemes, tls.Ed25519) {
+	if expectsMemberKey(h) {
 		return nil, nil
 	}
 	id := d.s.Self.ID()
@@ -79,8 +85,13 @@ func (d *dashboard) tls(h *tls.ClientHelloInfo) (*tls.Config, error) {
 		d.s.Self.Log.Warn("cannot serve the dashboard", "error", err)
 		return nil, err
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{identity.ProtoHTTP},
-		Certificates: []tls.Certificate{*cert}, SessionTicketsDisabled: true}, nil
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{identity.ProtoHTTP},
+		Certificates: []tls.Certificate{*cert}, SessionTicketsDisabled: true}
+	// A program may have a user's key for the API. A browser cannot use one, and would prompt for a certificate.
+	if slices.Contains(h.SignatureSchemes, tls.Ed25519) && slices.Contains(h.SupportedVersions, tls.VersionTLS13) {
+		cfg.ClientAuth = tls.RequestClientCert
+	}
+	return cfg, nil
 }
 
 // client calls the API in a visitor's name. Without a ticket it can only read.

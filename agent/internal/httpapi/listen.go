@@ -81,10 +81,10 @@ func (s *Server) accept(ctx context.Context, wg *sync.WaitGroup, l net.Listener,
 func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q queues) {
 	cfg := identity.ServerTLS(s.Self.ID().Cert) // for each connection, because the key can change
 	cfg.NextProtos = append([]string{locator.Proto}, cfg.NextProtos...)
-	isBrowser := false
+	forDashboard := false
 	cfg.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 		c, err := q.dashboard.tls(h)
-		isBrowser = c != nil
+		forDashboard = c != nil
 		return c, err
 	}
 	c := tls.Server(g, cfg)
@@ -99,12 +99,12 @@ func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q
 		_ = g.Close()
 		return
 	}
-	if isBrowser {
+	cs := c.ConnectionState()
+	if forDashboard && len(cs.PeerCertificates) == 0 {
 		allowPauses(tcp)
 		q.dashboard.conns.Push(ctx, c)
 		return
 	}
-	cs := c.ConnectionState()
 	s.Self.Trust.Shown(identity.PeerKeys(cs))
 	m, known := s.Gate.Recognise(g, cs)
 	if cs.NegotiatedProtocol == locator.Proto {
