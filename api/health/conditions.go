@@ -143,7 +143,7 @@ func (s *Status) findings(reports []Report) (all []finding) {
 				continue
 			}
 			if c.Kind == node.EventPathProbe {
-				c = weighProbe(c, clientsOf(reports, c.Subject))
+				c = weighProbe(c, clientsOf(reports, c.Subject), r.blockedFrom(c.Subject, reports))
 			}
 			f := finding{Condition: c, known: r.Member.Name == s.From, peer: name,
 				remedies: addressRemedies(c, r)}
@@ -172,8 +172,9 @@ func (s *Status) findings(reports []Report) (all []finding) {
 	return all
 }
 
-// weighProbe lets the owner's clients overrule a condition about failed probes.
-func weighProbe(c node.Condition, clients fitness.ClientState) node.Condition {
+// weighProbe lets the owner's clients overrule a condition about failed probes. blocked is an owner that a
+// firewall may hide from the probes, or "".
+func weighProbe(c node.Condition, clients fitness.ClientState, blocked string) node.Condition {
 	switch {
 	case c.Case == fitness.ClientsConnect:
 	case clients == fitness.ClientsServed:
@@ -182,6 +183,11 @@ func weighProbe(c node.Condition, clients fitness.ClientState) node.Condition {
 	case clients == fitness.ClientsInDoubt && c.Critical:
 		c.Critical = false
 		c.Text = "test connections to this service fail, and it is unknown whether new clients can connect"
+	case blocked != "" && !c.Remark:
+		c.Critical = false
+		c.Text = "test connections to this service get no reply, and neither does the cluster port of its owner " +
+			blocked + ", so it is unknown whether clients are affected"
+		c.Todo = "check the firewall between the directors, and run on " + blocked + ": clusterctl status"
 	}
 	return c
 }

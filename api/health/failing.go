@@ -79,6 +79,27 @@ func probesFail(reports []Report, service string) bool {
 	})
 }
 
+// blockedFrom returns the owner of a service if a firewall between the directors can explain why the probes of r
+// fail, or "". An owner that does not answer pings either may well be cut off from clients too.
+func (r Report) blockedFrom(service string, reports []Report) string {
+	at := slices.IndexFunc(r.Status.Probes, func(p fitness.Probe) bool { return p.Service.String() == service })
+	if at < 0 {
+		return ""
+	}
+	probe := r.Status.Probes[at]
+	for _, in := range r.Status.Instances {
+		if !slices.Contains(in.VIPs, probe.Service.Addr().String()) {
+			continue
+		}
+		for _, owner := range reports {
+			if owner.Sends(in.Master) && serving.MayBeBlocked(probe, owner.Status == nil && owner.Echo != EchoSilent) {
+				return owner.Member.Name
+			}
+		}
+	}
+	return ""
+}
+
 // clientsOf returns how the owner of a service sees its real clients, or "".
 func clientsOf(reports []Report, service string) (state fitness.ClientState) {
 	addr, _ := netip.ParseAddrPort(service)

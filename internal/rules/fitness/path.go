@@ -62,6 +62,8 @@ type Probe struct {
 	Failures int `json:"failures,omitempty"`
 	// Clients is set by the owner while it sees any.
 	Clients ClientState `json:"clients,omitempty"`
+	// Unanswered says that the last probe has got neither a connection nor a refusal.
+	Unanswered bool `json:"unanswered,omitempty"`
 	// Misdelivered says that the network has delivered the last probe to this director, and not to the owner.
 	Misdelivered bool          `json:"misdelivered,omitempty"`
 	Time         time.Time     `json:"time,omitzero"` // of the last probe; stamped by the driver from At

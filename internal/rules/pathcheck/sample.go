@@ -44,6 +44,7 @@ func (t *Tracker) Probes() (list []fitness.Probe) {
 		default:
 			p.Result, p.At = fitness.Passed, x.probedAt
 		}
+		p.Unanswered = (p.Result == fitness.Down || p.Result == fitness.Failed) && x.how == unanswered
 		list = append(list, p)
 	}
 	return list

@@ -49,6 +49,10 @@ func Verdict(clients fitness.ClientState, probes ...fitness.ProbeResult) fitness
 	return rank[best]
 }
 
+// MayBeBlocked reports whether a failed probe says nothing about clients. If the owner does not answer on its cluster
+// port either, a firewall between the directors explains both. A refusal still comes from the owner.
+func MayBeBlocked(p fitness.Probe, silentOwner bool) bool { return silentOwner && p.Unanswered }
+
 // IsLinkFault reports whether a condition is a fault between a director and its gateway. A note is none.
 func IsLinkFault(c node.Condition) bool {
 	return c.Kind == node.EventPathFinding && !c.Remark && fitness.OfLink(string(c.Case))
