@@ -24,7 +24,8 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 	}
 	d.Insist = d.Insist || force
 	// Without quorum, a director that does not answer may still run VRRP. If it does not, this one keeps the VIPs.
-	force = force || o.Local && slices.ContainsFunc(d.List, func(x One) bool { return x.Unreached })
+	mayTakeOver := func(x One) bool { return x.Unreached && !d.drained(x.Name, node.InstanceStatus{}) }
+	force = force || o.Local && slices.ContainsFunc(d.List, mayTakeOver)
 	moves, orders := []Move{}, append(d.without(func(old node.VIPOrder) bool { return old.Node == o.Node }), o)
 	for _, in := range from.Instances {
 		if in.Base == vrrp.PriorityOwner {
@@ -32,6 +33,9 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 				"%s is the address owner (priority 255) of %s, so VRRP cannot move the VIP to "+
 					"another director",
 				from.Name, in.Name)
+		}
+		if err := d.checkBackup(claim{o.Node, in}, force); err != nil {
+			return nil, nil, err
 		}
 		if in.State != vrrp.Master.String() || d.pinned(in, o.Node) {
 			continue
@@ -47,7 +51,7 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
 		if to != "" {
-			if m, err = d.move(in.Name, from.Name, to, false); err != nil {
+			if m, err = d.handOver(claim{o.Node, in}, to); err != nil {
 				return nil, nil, d.suggestShared(err, in, o)
 			}
 			_, handed := All{List: d.List, Orders: orders}.healing(in.Name) // that override outlasts the drain
@@ -60,6 +64,64 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 	}
 	return orders, moves, nil
 }
+
+// handOver describes the move of a drain, unless the new owner would serve worse and the operator does not insist.
+func (d All) handOver(owner claim, to string) (Move, error) {
+	m, err := d.move(owner.in.Name, owner.node, to, false)
+	endsSplitBrain := d.beside(owner.in, owner.node) == to
+	if err != nil || d.Insist || endsSplitBrain {
+		return m, err
+	}
+	for _, vip := range owner.in.VIPs {
+		if !slices.Contains(m.VIPs, vip) {
+			todo := "give both directors the same configuration; clusterctl status shows how"
+			return m, refuse(todo+moveAnyway, "%s would have no owner: the configuration of %s lacks that VIP", vip, to)
+		}
+	}
+	target, _ := d.director(to)
+	return m, d.passesOver(target, owner, func(string) string { return moveAnyway })
+}
+
+// checkBackup refuses to drain a backup that is the only director left to serve an instance. unseen says that a
+// director that does not answer may own it.
+func (d All) checkBackup(backup claim, unseen bool) error {
+	if backup.in.State != vrrp.Backup.String() || d.Insist {
+		return nil
+	}
+	name := backup.in.Name
+	why, todo := "", "to see what to fix, run clusterctl status"
+	for _, x := range d.List {
+		in := d.instance(x.Name, name)
+		if x.Name == backup.node || in == nil || in.State != vrrp.Master.String() && in.State != vrrp.Backup.String() {
+			continue
+		}
+		flaw := forecast.Shortfall(d.status(x.Name), d.status(backup.node), name)
+		if d.drained(x.Name, *in) {
+			flaw = isDrained
+		}
+		if flaw == "" {
+			return nil
+		}
+		if in.State == vrrp.Master.String() {
+			why = ": its owner " + x.Name + " " + flaw
+		}
+	}
+	if why == "" && (backup.in.Master.IsValid() || unseen) { // only its adverts can show whether that owner lives
+		return nil
+	}
+	if d.drained(backup.node, backup.in) {
+		todo += ". " + backup.node + " is already drained; to let it serve: clusterctl undrain " +
+			shellescape.Quote(backup.node)
+		if drainedLocally(backup.in) {
+			todo += " --local"
+		}
+	} else {
+		todo += ". To drain it anyway, add --force"
+	}
+	return refuse(todo, "%s is the only director that can serve %s%s", backup.node, name, why)
+}
+
+const moveAnyway = ". To move the VIP anyway, add --force"
 
 // steerFor is how long a drain overrides the priorities in favour of a fitter director. Afterwards the less fit one
 // does not preempt it.
@@ -101,7 +163,7 @@ func (d All) suggestShared(err error, in node.InstanceStatus, drain node.VIPOrde
 	var no *Refusal
 	if backups, _ := d.backups(claim{drain.Node, in}); drain.Local && errors.As(err, &no) && len(backups) > 1 {
 		fittest := backups[0]
-		if _, err := d.move(in.Name, drain.Node, fittest.Name, false); err == nil {
+		if _, err := d.handOver(claim{drain.Node, in}, fittest.Name); err == nil {
 			no.Todo = "with quorum, a drain without --local chooses " + fittest.Name + ". Otherwise, " + no.Todo
 		}
 	}
@@ -125,22 +187,21 @@ func (d All) move(instance, from, to string, automatic bool) (Move, error) {
 	} else if in.Fitness != nil && fitness.OfLink(in.Fitness.Suspect) {
 		m.Unfit = "may have a fault on the path to its gateway"
 	}
-	const anyway = ". To move the VIP anyway, add --force"
 	examine := "to see what to fix, run clusterctl status and clusterctl doctor " + shellescape.Quote(to)
 	switch {
 	case d.Insist:
 	case s.Has(forecast.Suspected) && !automatic:
 		o, _ := d.healing(instance)
 		undo := "once " + to + " is repaired: clusterctl failover --undo " + shellescape.Quote(instance)
-		return m, refuse(undo+anyway, "%s has failed the clients of %s, which was %v", to, instance, o)
+		return m, refuse(undo+moveAnyway, "%s has failed the clients of %s, which was %v", to, instance, o)
 	case in.State == vrrp.Master.String(): // the drain only ends a split brain
 	case s.Has(forecast.Unserving):
-		return m, refuse(examine+anyway, "%s would fail clients of %s that %s serves: it %v",
+		return m, refuse(examine+moveAnyway, "%s would fail clients of %s that %s serves: it %v",
 			to, instance, from, s.Fitness)
 	case s.Has(forecast.NoIPVS):
-		return m, refuse(examine+anyway, "%s would fail clients of %s: it has no IPVS", to, instance)
+		return m, refuse(examine+moveAnyway, "%s would fail clients of %s: it has no IPVS", to, instance)
 	case s.Has(forecast.Crashing):
-		return m, refuse(examine+anyway, "%s would lose %s: its vrrp worker keeps crashing", to, instance)
+		return m, refuse(examine+moveAnyway, "%s would lose %s: its vrrp worker keeps crashing", to, instance)
 	}
 	return m, nil
 }

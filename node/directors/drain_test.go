@@ -73,3 +73,31 @@ func TestLocalDrainBesideASilentDirector(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A drain of the owner is refused, in the words of failover, if it alone passes a check. A drain of a backup is refused
+// if that backup alone passes.
+func TestDrainAndFailoverAgreeOnChecks(t *testing.T) {
+	for _, failing := range []string{"", "d1", "d2", "d3", "d1 d2", "d1 d3", "d2 d3", "d1 d2 d3"} {
+		all := impaired(fitness.Facts{Check: "nginx"}, failing)
+		for k := range all.List {
+			if x := &all.List[k]; strings.Contains(failing, x.Name) {
+				x.Trackers = []node.TrackerStatus{{Name: "nginx", Kind: "script", Health: "bad"}}
+				x.Instances[0].Failing = []string{"nginx"}
+			}
+		}
+		_, _, drain := all.Drain(node.VIPOrder{Node: "d1"}, false)
+		if want := failing == "d2 d3"; (drain != nil) != want {
+			t.Errorf("%q fail: drain d1: %v", failing, drain)
+		}
+		if _, _, failover := all.Failover("VI_1", node.VIPOrder{}); drain != nil &&
+			(failover == nil || failover.Error() != drain.Error()) {
+			t.Errorf("%q fail: drain: %v; failover: %v", failing, drain, failover)
+		}
+		if _, _, err := all.Drain(node.VIPOrder{Node: "d2"}, false); (err != nil) != (failing == "d1 d3") {
+			t.Errorf("%q fail: drain d2: %v", failing, err)
+		}
+		if _, _, err := all.Drain(node.VIPOrder{Node: "d1"}, true); err != nil {
+			t.Errorf("%q fail: drain d1 --force: %v", failing, err)
+		}
+	}
+}

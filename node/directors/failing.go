@@ -31,6 +31,26 @@ func (d All) healthy(owner claim, target One) (name, spare string) {
 	return s.Name, s.Name
 }
 
+// fixCheck is the remedy for a check that fails on a director.
+func fixCheck(director, check string) string {
+	return "fix the cause on " + director + " (clusterctl events " + shellescape.Quote(check) + ")"
+}
+
+// passesOver refuses a move to a director whose check fails while another one is healthy. It is the rule of both
+// drain and failover. instead returns the caller's alternatives, given a healthy backup or "".
+func (d All) passesOver(to One, owner claim, instead func(spare string) string) error {
+	check := to.failedCheck(owner.in)
+	if check == "" {
+		return nil
+	}
+	other, spare := d.healthy(owner, to)
+	if other == "" {
+		return nil
+	}
+	return refuse(fixCheck(to.Name, check)+instead(spare), "%s cannot take %s: its check %s fails, and %s is healthy",
+		to.Name, owner.in.Name, check, other)
+}
+
 // whileFailing returns VIPOrder.WhileFailing for a failover to a director. If a check fails there, the
 // failover must neither pass over a healthy director nor keep the VIP from one that recovers.
 func (d All) whileFailing(to One, owner claim) (priority int, err error) {
@@ -38,13 +58,15 @@ func (d All) whileFailing(to One, owner claim) (priority int, err error) {
 	if check == "" {
 		return 0, nil
 	}
-	fix := "fix the cause on " + to.Name + " (clusterctl events " + shellescape.Quote(check) + ")"
-	if other, spare := d.healthy(owner, to); other != "" {
-		if spare != "" {
-			fix += ", or use --to " + shellescape.Quote(spare)
+	if err := d.passesOver(to, owner, func(spare string) string {
+		if spare == "" {
+			return ""
 		}
-		return 0, refuse(fix, "%s cannot take %s: its check %s fails, and %s is healthy", to.Name, name, check, other)
+		return ", or use --to " + shellescape.Quote(spare)
+	}); err != nil {
+		return 0, err
 	}
+	fix := fixCheck(to.Name, check)
 	if d.instance(owner.node, name) == nil {
 		return 0, refuse(fix, "%s cannot take %s: its check %s fails, and the owner %s may be healthy",
 			to.Name, name, check, owner.node)

@@ -244,7 +244,8 @@ const evacuateTimeout = 8 * time.Second
 const Evacuating = "it is being removed"
 
 // Evacuate moves the VIPs off a member that is about to be removed, and waits for the takeover.
-// Even if that fails, the member releases them when it learns of its removal.
+// Even if that fails, the member releases them when it learns of its removal. The drain is
+// therefore forced: any successor gets the VIPs, and a handover costs clients less than a release.
 func (s *Service) Evacuate(ctx context.Context, st cluster.Store, name, by string) {
 	ctx, cancel := context.WithTimeout(ctx, evacuateTimeout)
 	defer cancel()
@@ -258,7 +259,7 @@ func (s *Service) Evacuate(ctx context.Context, st cluster.Store, name, by strin
 		return
 	}
 	now := s.Self.Now().UTC()
-	if _, err := s.move(ctx, st, api.MoveRequest{Node: name}, node.VIPOrder{Node: name, By: by,
+	if _, err := s.move(ctx, st, api.MoveRequest{Node: name, Force: true}, node.VIPOrder{Node: name, By: by,
 		Why: Evacuating, Time: now, Until: now.Add(time.Minute)}); err != nil {
 		s.Self.Log.Info("failed to move the VIPs off a member that is being removed", "name", name, "error", err)
 		return

@@ -173,7 +173,7 @@ var layer = map[string][]string{
 		"node/host/conffile", "node/host/judge"},
 	"cmd/clusterctl/top":     {"api", "api/live", "api/overview", "internal/program/console", "api/why", "api/health"},
 	"cmd/clusterctl/support": {"node/host/evidence", "api", "node/doctor", "internal/program/console"},
-	"cmd/clusterctl": {"internal/rules/sharedfault",
+	"cmd/clusterctl": {"internal/rules/sharedfault", "internal/rules/forecast",
 		"internal/rules/advertauth", "node/host/frame", "vrrp", "internal/rules/serving", "internal/rules/fitness", "internal/program/hostconf", "internal/program/scriptpolicy", "node/host/beside", "node/host/proc",
 		"internal/program/dropin", "internal/rules/problem", "node/announce", "internal/program/control", "node/host/judge", "node/host/supervisor",
 		"internal/rules/released", "agent", "agent/backup", "agent/enroll", "agent/identity", "agent/rules",

@@ -83,6 +83,22 @@ func Judge(d, owner Director, directors []Director, instance string) Successor {
 	return s
 }
 
+// Shortfall says how a director would fail clients that another one serves, as a phrase that follows its name, or
+// returns "". It applies to either as owner or backup, so connection sync does not count.
+func Shortfall(d, than Director, instance string) string {
+	if a := Fitness(d, than, instance); a.FailsClients() && !a.AboutConnections() {
+		return a.String()
+	}
+	own, theirs := d.facts(instance), than.facts(instance)
+	if own == nil || theirs == nil || Fitness(than, d, instance).FailsClients() {
+		return ""
+	}
+	if own.Check != "" && theirs.Check == "" {
+		return fitness.Answer{Reason: fitness.CheckFails, Subject: own.Check}.String()
+	}
+	return ""
+}
+
 // hasIPVS relies on the conditions, because earlier releases do not report their fitness.
 func (d Director) hasIPVS() bool {
 	isMissing := func(c node.Condition) bool { return c.Kind == node.EventIPVSMissing }

@@ -94,10 +94,8 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 			if err != nil {
 				return err
 			}
-			if !yes {
-				if err := confirmRemoval(c, st, args[0]); err != nil {
-					return err
-				}
+			if err := confirmRemoval(ctx, c, cl, st, args[0], yes); err != nil {
+				return err
 			}
 			m, err := cl.RemoveMember(ctx, args[0])
 			if err != nil {
@@ -289,7 +287,9 @@ func unicastAdvice(res api.AddressResult, now string) string {
 }
 
 // confirmRemoval asks before the owner of a VIP is removed, which interrupts every connection to the VIP.
-func confirmRemoval(c *cli.Session, st *health.Status, name string) error {
+// If a drain would be refused, it warns even with --yes.
+func confirmRemoval(ctx context.Context, c *cli.Session, cl *api.Client, st *health.Status, name string,
+	yes bool) error {
 	var vips []string
 	for _, v := range st.VIPs {
 		if v.Owner == name || slices.Contains(v.Owners, name) {
@@ -299,7 +299,15 @@ func confirmRemoval(c *cli.Session, st *health.Status, name string) error {
 	if len(vips) == 0 {
 		return nil
 	}
-	return c.Confirm(fmt.Sprintf("%s owns %s, which another director will take over", name,
-		strings.Join(vips, ", ")),
+	effect := "which another director will take over"
+	_, err := cl.Move(ctx, api.MoveRequest{Node: name, DryRun: true})
+	if err != nil && api.AsError(err).Code == api.CodeConflict {
+		effect = "and its removal may cause an outage"
+		console.Say(c.Err, "warning: %s\n", console.Clean(api.AsError(err).Message))
+	}
+	if yes {
+		return nil
+	}
+	return c.Confirm(fmt.Sprintf("%s owns %s, %s", name, strings.Join(vips, ", "), effect),
 		"Remove "+name+"?", fmt.Sprintf("clusterctl member remove %s --yes", shellescape.Quote(name)))
 }

@@ -67,7 +67,17 @@ For an active-active VIP, the director makes its BGP route less preferred, and
 withdraws it once traffic has moved away. The command waits for the withdrawal.
 
 The command also waits, for up to 85 s, until the new owner serves clients or
-test connections. If it does not, the drain stays, and the exit status is 1.
+test connections.
+
+The exit status is 0 only if the director holds no VIP, and its VIPs are on
+directors that serve them as well. The host may then be stopped. If that cannot
+happen, the command changes nothing and exits with 7. If it has not happened in
+time, the drain stays, and the exit status is 1. --force lifts the refusal, but
+does not change this rule.
+
+With --local, a director that does not answer is judged by its adverts. If none
+takes over within 15 s (see --timeout), or its priority shows a failed check,
+the command undoes the drain and exits with 1.
 
 A VIP that follows a "primary" script stays on the primary, because the database
 decides. The command then moves the other VIPs and exits with status 1, or with
@@ -164,6 +174,7 @@ type moveResult struct {
 	Seconds float64 `json:"seconds"`
 	// Failing are the services whose clients or test connections passed before the move, and have not since.
 	Failing []string `json:"failing,omitempty"`
+	drainOutcome
 }
 
 // move previews an override, asks for confirmation, sets it and waits for the new owners. summary returns
@@ -183,114 +194,155 @@ func move(unlimited context.Context, c *cli.Session, m *moveFlags, summary func(
 	if err != nil {
 		return err
 	}
+	var before *health.Status
+	if m.isDrain() || len(plan.Moves) > 0 {
+		if before, err = health.Of(ctx, cl); err != nil {
+			return err
+		}
+	}
+	var d *drain
+	if m.isDrain() {
+		if d, err = newDrain(ctx, c, cl, m.req, before); err != nil {
+			return err
+		}
+	}
+	if err := m.confirm(c, plan); err != nil {
+		return err
+	}
+	own, err := cl.Node(ctx)
+	if err != nil {
+		return err
+	}
+	m.req.DryRun = false
+	began := time.Now()
+	r := moveReport{probes: verificationOf(before, plan.Moves)}
+	if r.answer, err = cl.Move(ctx, m.req); err != nil {
+		return err
+	}
+	until := ""
+	if !r.answer.Until.IsZero() {
+		until = r.answer.Until.UTC().Format(time.DateTime) + " UTC"
+	}
+	if r.summary = summary(until); m.isDrain() {
+		if r.routes, err = d.await(unlimited, ctx, r.answer, r.probes); err != nil {
+			return stillDrained(err, r.summary)
+		}
+		r.drainOutcome = d.drainOutcome
+	} else if err := m.await(unlimited, ctx, c, cl, &r); err != nil {
+		return err
+	}
+	if !r.Undone {
+		awaitOverrides(ctx, cl, own.Orders)
+	}
+	r.took = time.Since(began)
+	err = c.Print(moveResult{r.answer, r.took.Seconds(), r.probes.failing, r.drainOutcome},
+		func(w io.Writer) { m.show(w, r) })
+	stays := len(r.answer.Stays) > 0 && !m.req.Force // a script must not take the host for idle
+	if err == nil && (stays || len(r.probes.failing)+len(r.Unsafe) > 0) {
+		return console.ExitCode(1)
+	}
+	return err
+}
+
+// confirm prints the warnings of a plan, and asks before VIPs move.
+func (m *moveFlags) confirm(c *cli.Session, plan api.MoveAnswer) error {
 	for _, mv := range plan.Moves {
 		if mv.Unfit != "" {
 			console.Say(c.Err, "warning: %s may serve %s worse than %s: it %s\n", mv.To, console.Name(mv.Instance),
 				mv.From, console.Clean(mv.Unfit))
 		}
 	}
-	if len(plan.Moves) > 0 && !m.yes && !m.req.Undo { // confirming an override also confirms its undo
-		effects := append(m.lines(plan.Moves, "moves"), sourcenat.List(plan.SourceNAT).Lines()...)
-		for _, s := range plan.Stays {
-			effects = append(effects, console.Clean(s.String()))
-		}
-		for _, l := range plan.Late {
-			effects = append(effects, "clients may have to reconnect: "+console.Clean(l))
-		}
-		if err := c.Confirm(strings.Join(effects, "; "), "Continue?", "add --yes"); err != nil {
-			return err
-		}
+	if len(plan.Moves) == 0 || m.yes || m.req.Undo { // confirming an override also confirms its undo
+		return nil
 	}
-	before, err := cl.Node(ctx)
-	if err != nil {
-		return err
+	effects := append(m.lines(plan.Moves, "moves"), sourcenat.List(plan.SourceNAT).Lines()...)
+	for _, s := range plan.Stays {
+		effects = append(effects, console.Clean(s.String()))
 	}
-	probes, err := newVerification(ctx, cl, plan.Moves)
-	if err != nil {
-		return err
+	for _, l := range plan.Late {
+		effects = append(effects, "clients may have to reconnect: "+console.Clean(l))
 	}
-	m.req.DryRun = false
-	began := time.Now()
-	answer, err := cl.Move(ctx, m.req)
-	if err != nil {
-		return err
-	}
-	until := ""
-	if !answer.Until.IsZero() {
-		until = answer.Until.UTC().Format(time.DateTime) + " UTC"
-	}
-	var unfit []string
-	missing := func(st *health.Status) string {
-		unfit = unfitBackups(st, m.req)
-		if m.req.Instance != "" && m.req.Undo {
-			nameWinners(st, answer.Moves)
-		}
-		return pendingMove(st, answer.Moves, m.req.Instance != "" || m.req.Undo)
-	}
-	late := ""
-	// A preempt_delay may postpone a return for a long time, and a local drain may have no successor yet.
-	if m.req.Undo || m.req.Local {
-		late, err = awaitReturn(ctx, cl, missing)
-	} else {
-		err = cli.Await(ctx, cl, missing)
-	}
-	if err != nil {
-		return err
-	}
-	routes, err := awaitRoutes(ctx, cl, m.req, answer.Routes)
-	if err != nil {
-		return err
-	}
-	awaitOverrides(ctx, cl, before.Orders)
-	if late == "" {
-		if err := probes.await(unlimited, ctx, c, cl); err != nil {
-			return err
-		}
-	}
-	took := time.Since(began)
-	err = c.Print(moveResult{answer, took.Seconds(), probes.failing}, func(w io.Writer) {
-		verb, unsynced := "moved", "some clients may have to reconnect, because connection sync was incomplete"
-		if late != "" {
-			verb, unsynced = "is due to move", "connection sync is incomplete"
-		}
-		for _, line := range append(m.lines(answer.Moves, verb), routes...) {
-			console.Say(w, "%s\n", console.Clean(line))
-		}
-		for _, l := range answer.Late {
-			console.Say(w, "%s: %s\n", unsynced, console.Clean(l))
-		}
-		if answer.Unreached != "" {
-			console.Say(w, "! %s\n", console.Clean(answer.Unreached))
-		}
-		sourcenat.List(answer.SourceNAT).Show(w)
-		if !probes.show(w, took) {
-			m.showOutcome(w, answer, late, took)
-		}
-		if m.req.Undo && (late != "" || len(answer.Moves) == 0) {
-			for _, line := range unfit {
-				console.Say(w, "! %s\n", console.Clean(line))
-			}
-		}
-		console.Say(w, "%s\n", console.Clean(summary(until)))
-		for _, s := range answer.Stays {
-			console.Say(w, "! %s\n", console.Clean(s.String()))
-		}
-		if len(answer.Stays) > 0 {
-			console.Say(w, "before you stop %s, %s\n", console.Clean(m.req.Node), directors.SwitchOver)
-		}
-	})
-	stays := len(answer.Stays) > 0 && !m.req.Force // a script must not take the host for idle
-	if err == nil && (stays || len(probes.failing) > 0) {
-		return console.ExitCode(1)
-	}
-	return err
+	return c.Confirm(strings.Join(effects, "; "), "Continue?", "add --yes")
 }
+
+// moveReport is what the wait for an override has found.
+type moveReport struct {
+	answer        api.MoveAnswer
+	probes        *verification
+	routes, unfit []string
+	late          string // a VIP that has not moved back yet
+	summary       string
+	took          time.Duration
+	drainOutcome
+}
+
+// await waits for a failover or an undo. limited has the command's timeout.
+func (m *moveFlags) await(ctx, limited context.Context, c *cli.Session, cl *api.Client, r *moveReport) (err error) {
+	missing := func(st *health.Status) string {
+		r.unfit = unfitBackups(st, m.req)
+		if m.req.Instance != "" && m.req.Undo {
+			nameWinners(st, r.answer.Moves)
+		}
+		return pendingMove(st, r.answer.Moves)
+	}
+	if m.req.Undo { // a preempt_delay may postpone a return for a long time
+		r.late, err = awaitReturn(limited, cl, missing)
+	} else {
+		err = cli.Await(limited, cl, missing)
+	}
+	if err != nil {
+		return err
+	}
+	if r.routes, err = awaitRoutes(limited, cl, m.req, r.answer.Routes); err != nil || r.late != "" {
+		return err
+	}
+	return r.probes.await(ctx, limited, c, cl)
+}
+
+func (m *moveFlags) show(w io.Writer, r moveReport) {
+	verb, unsynced := "moved", "some clients may have to reconnect, because connection sync was incomplete"
+	switch {
+	case r.late != "":
+		verb, unsynced = "is due to move", "connection sync is incomplete"
+	case len(r.Unsafe) > 0 || r.Undone:
+		verb = "was to move"
+	}
+	for _, line := range append(m.lines(r.answer.Moves, verb), r.routes...) {
+		console.Say(w, "%s\n", console.Clean(line))
+	}
+	for _, l := range r.answer.Late {
+		console.Say(w, "%s: %s\n", unsynced, console.Clean(l))
+	}
+	sourcenat.List(r.answer.SourceNAT).Show(w)
+	if !r.probes.show(w, r.took) && len(r.Unsafe) == 0 {
+		m.showOutcome(w, r.answer, r.late, r.took)
+	}
+	r.drainOutcome.show(w)
+	if m.req.Undo && (r.late != "" || len(r.answer.Moves) == 0) {
+		for _, line := range r.unfit {
+			console.Say(w, "! %s\n", console.Clean(line))
+		}
+	}
+	if r.Undone {
+		r.summary = "the drain was undone; to keep it in any case, add --force"
+	}
+	if m.isDrain() && len(r.Unsafe)+len(r.probes.failing) > 0 {
+		console.Say(w, "do not stop %s; see clusterctl status\n", console.Clean(m.req.Node))
+	}
+	console.Say(w, "%s\n", console.Clean(r.summary))
+	for _, s := range r.answer.Stays {
+		console.Say(w, "! %s\n", console.Clean(s.String()))
+	}
+	if len(r.answer.Stays) > 0 {
+		console.Say(w, "before you stop %s, %s\n", console.Clean(m.req.Node), directors.SwitchOver)
+	}
+}
+
+func (m *moveFlags) isDrain() bool { return m.req.Instance == "" && !m.req.Undo }
 
 // showOutcome says whether the VIPs moved. late describes one that has not moved back yet.
 func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string, took time.Duration) {
 	switch {
-	case late != "" && !m.req.Undo:
-		console.Say(w, "no other director has taken over yet: %s\n", console.Clean(late))
 	case late != "":
 		console.Say(w, "a VIP has not moved back yet: %s (see clusterctl status)\n", console.Clean(late))
 	case sourcenat.List(answer.SourceNAT).Certain():
@@ -380,9 +432,8 @@ func nameWinners(st *health.Status, moves []directors.Move) {
 	}
 }
 
-// pendingMove describes a VIP that has not moved yet, or returns "". The new owner must match only if
-// named is set: after a drain, the fastest router takes over, and that may be a keepalived.
-func pendingMove(st *health.Status, moves []directors.Move, named bool) string {
+// pendingMove describes a VIP that has not moved yet, or returns "".
+func pendingMove(st *health.Status, moves []directors.Move) string {
 	for _, m := range moves {
 		for _, l := range st.VIPs {
 			if m.LosesLocal && len(l.Owners) == 0 && slices.ContainsFunc(st.VIPs,
@@ -390,15 +441,9 @@ func pendingMove(st *health.Status, moves []directors.Move, named bool) string {
 				continue // only the local configuration has this VIP
 			}
 			one := len(l.Owners) == 1 || len(l.Owners) == 0 && l.Heard != ""
-			if l.Instance == m.Instance && (!one || l.Owner == m.From || named && l.Owner != m.To) {
-				text := fmt.Sprintf("%s (%s) is on %s", console.Name(m.Instance), l.VIP,
-					cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "no director"))
-				for _, p := range st.Problems { // for example, an override that cannot be saved is not applied
-					if p.Subject == l.Owner && l.Owner != "" && p.Verdict != health.Healthy {
-						return text + ", and " + l.Owner + " has a problem: " + console.Clean(p.Text)
-					}
-				}
-				return text
+			if l.Instance == m.Instance && (!one || l.Owner != m.To) {
+				return fmt.Sprintf("%s (%s) is on %s", console.Name(m.Instance), l.VIP,
+					cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "no director")) + problemOf(st, l.Owner)
 			}
 		}
 	}

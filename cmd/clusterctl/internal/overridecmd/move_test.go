@@ -15,13 +15,13 @@ func TestPendingMove(t *testing.T) {
 	st := &health.Status{VIPs: []health.VIPLine{{VIP: "10.0.0.100", Instance: "VI_1", Owner: "d1",
 		Owners: []string{"d1"}}},
 		Problems: []health.Problem{{Verdict: health.Degraded, Subject: "d1", Text: "the disk is full"}}}
-	moves := []directors.Move{{Instance: "VI_1", From: "d1"}}
-	if got := pendingMove(st, moves, false); !strings.Contains(got, "is on d1") ||
+	moves := []directors.Move{{Instance: "VI_1", From: "d1", To: "d2"}}
+	if got := pendingMove(st, moves); !strings.Contains(got, "is on d1") ||
 		!strings.Contains(got, "disk is full") {
 		t.Errorf("%q", got)
 	}
 	st.VIPs[0].Owner, st.VIPs[0].Owners = "d2", []string{"d2"}
-	if got := pendingMove(st, moves, false); got != "" {
+	if got := pendingMove(st, moves); got != "" {
 		t.Errorf("it has moved, but %q", got)
 	}
 }
@@ -57,7 +57,7 @@ func TestUndoAcceptsAnyWinner(t *testing.T) {
 	for _, owner := range []string{"d1", "d3"} {
 		st := &health.Status{VIPs: []health.VIPLine{{Instance: "VI_1", Owner: owner, Owners: []string{owner}}}}
 		nameWinners(st, moves)
-		if pending := pendingMove(st, moves, true); (pending == "") != (owner == "d3") {
+		if pending := pendingMove(st, moves); (pending == "") != (owner == "d3") {
 			t.Errorf("%s is the owner: %q, %+v", owner, pending, moves)
 		}
 	}

@@ -39,19 +39,11 @@ type verification struct {
 	untested   []string // no director can probe them
 }
 
-// newVerification must precede the moves.
-func newVerification(ctx context.Context, cl *api.Client, moves []directors.Move) (*verification, error) {
-	if len(moves) == 0 {
-		return &verification{}, nil
-	}
-	before, err := health.Of(ctx, cl)
-	if err != nil {
-		return nil, err
-	}
-	return verificationOf(before, moves), nil
-}
-
+// verificationOf takes the status from before the moves, which may be nil if there are none.
 func verificationOf(before *health.Status, moves []directors.Move) *verification {
+	if len(moves) == 0 {
+		return &verification{}
+	}
 	v := &verification{instances: map[netip.AddrPort]string{}, from: map[string]string{},
 		hadClients: map[netip.AddrPort]bool{}}
 	worked, probed := map[netip.AddrPort]bool{}, map[netip.AddrPort]bool{} // the owner may know the former alone
@@ -101,6 +93,9 @@ func (v *verification) result(st *health.Status, service netip.AddrPort, instanc
 		clients fitness.ClientState
 		probes  []fitness.ProbeResult
 	)
+	silentOwner := slices.ContainsFunc(st.VIPs, func(l health.VIPLine) bool {
+		return l.Instance == instance && isSilent(lineOf(st, l.Owner))
+	})
 	for _, n := range st.Nodes {
 		at := slices.IndexFunc(n.Instances, func(in node.InstanceStatus) bool { return in.Name == instance })
 		k := slices.IndexFunc(n.Probes, func(p fitness.Probe) bool { return p.Service == service })
@@ -114,6 +109,7 @@ func (v *verification) result(st *health.Status, service netip.AddrPort, instanc
 		case in.State == "MASTER" && n.Name != v.from[instance]:
 			clients = p.Clients
 		case in.State != "BACKUP" || p.Result == "":
+		case serving.MayBeBlocked(p, silentOwner):
 		case isOld && !in.Fitness.BadLink():
 			probes = append(probes, fitness.Pending)
 		case !isOld && (p.Result == fitness.Passed || !in.Fitness.BadLink()):
