@@ -28,6 +28,7 @@ import (
 	"quorate/internal/program/console"
 	"quorate/ipvs/connsync"
 	"quorate/node"
+	"quorate/node/host/generations"
 	"quorate/node/host/supervisor"
 )
 
@@ -138,6 +139,7 @@ func cmdStart(ts *testscript.TestScript, _ bool, args []string) {
 			vrrp.instance(name, 120-10*i)
 		}
 	}
+	vrrp.director, vrrp.saved = name, &generations.Dir{Path: ts.MkAbs(name + "/generations")}
 	run := ts.MkAbs(name + ".run")
 	cfg := agent.Config{StateDir: ts.MkAbs(name), RunDir: run, Version: "test", VRRP: vrrp,
 		Checker: d.checker,
@@ -221,6 +223,9 @@ type worker struct {
 	name string
 	out  chan supervisor.Message
 
+	director string
+	saved    *generations.Dir // has the overrides
+
 	mu     sync.Mutex
 	gen    int64
 	refuse string
@@ -268,6 +273,9 @@ func (w *worker) Send(m supervisor.Message) error {
 	if m.Flows != nil && m.Flows.Probe != nil {
 		w.share(supervisor.Flows{Seq: 1, Heard: &flows.Heard{Marker: m.Flows.Probe.ID}})
 	}
+	if m.Kind == supervisor.KindOrders && w.saved != nil {
+		w.applyDrain()
+	}
 	if m.Kind != supervisor.KindApply {
 		return nil
 	}
@@ -290,6 +298,18 @@ func (w *worker) Send(m supervisor.Message) error {
 	w.gen = m.Generation
 	w.out <- supervisor.Message{Kind: supervisor.KindApplied, Worker: w.name, Generation: m.Generation}
 	return nil
+}
+
+// applyDrain reports the director's saved drain, but moves no VIP.
+func (w *worker) applyDrain() {
+	orders, _ := w.saved.VIPOrders()
+	at := slices.IndexFunc(orders, func(o node.VIPOrder) bool { return o.Node == w.director && o.Drains() })
+	w.insts = slices.Clone(w.insts)
+	for k := range w.insts {
+		if w.insts[k].Order = nil; at >= 0 {
+			w.insts[k].Order = &orders[at]
+		}
+	}
 }
 
 // share says something about connections.
