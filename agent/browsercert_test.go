@@ -27,7 +27,8 @@ func TestOperatorsCertificateIsServed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own := certtest.PEM(t, certtest.Issue(t, "operator", nil, time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)))
+	now := time.Now()
+	own := certtest.PEM(t, certtest.Issue(t, "operator", nil, now.Add(-time.Hour), now.AddDate(1, 0, 0)))
 	for path, text := range map[string][]byte{filepath.Join(m.dir, browser.File): own,
 		filepath.Join(dir, "ca.pem"): own, filepath.Join(dir, "user.pem"): append(cert, key...)} {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
@@ -35,7 +36,8 @@ func TestOperatorsCertificateIsServed(t *testing.T) {
 		}
 	}
 	curl := "curl --noproxy * -sS --cacert ca.pem --connect-to ::" + m.addr + " "
-	const login, status = " https://127.0.0.1/login", " https://127.0.0.1/api/v1/status" // the certificate's name
+	const site = " https://127.0.0.1" // the certificate's name
+	const login, status = site + "/login", site + "/api/v1/status"
 	handshake := "openssl s_client -connect " + m.addr
 	for command, want := range map[string]string{
 		curl + login:                                      "<html",

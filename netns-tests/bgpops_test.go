@@ -117,7 +117,8 @@ func testBGPDrains(w *world, r *bgpRouter) {
 	w.prints("d1", "events 198.51.100.10", 0, "route.demoted")
 	w.prints("d1", "conn --list 1 --state EST", 0, "synced copy on d2", "and 23 more")
 	w.prints("d2", "drain --local", 7, "no other director can take", "d1 is drained")
-	w.prints("d2", "drain --local --force", 1, "d2 keeps announcing its route as a last resort", "do not stop d2")
+	w.prints("d2", "drain --local --force", 1, "d2 keeps announcing its route as a last resort",
+		"do not stop d2")
 	w.prints("d2", "undrain --local", 0, "d2 announces its route again")
 	w.prints("d2", "undrain d1", 0, "d1 announces its route again")
 	r.routesTo("d1", "d2")

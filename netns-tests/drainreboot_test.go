@@ -97,8 +97,8 @@ var drainStates = []drainState{
 		eachOther((*graySite).powerOff)(s, others)
 	}},
 	{name: "owner-no-nginx", says: "d2 fails its check nginx", stage: func(s *graySite, others []string) {
-		s.ctl("d1", "push", s.write("drain.conf", strings.Replace(s.conf, "interface eth0", "interface eth0\n nopreempt", 1)),
-			"--watch", "0")
+		conf := strings.Replace(s.conf, "interface eth0", "interface eth0\n nopreempt", 1)
+		s.ctl("d1", "push", s.write("drain.conf", conf), "--watch", "0")
 		s.moveToD2()
 		for _, d := range others {
 			s.endAll(d, "nginx", termSignal)
@@ -225,8 +225,7 @@ func TestForcedDrainStaysUnsafe(t *testing.T) {
 	s.prints("d1", "member remove d1", 2, "its check nginx fails")
 	r := s.tryCtl("d1", "drain", "d1", "--yes", "--force", "-o", "json")
 	var result struct{ Unsafe []string }
-	if err := json.NewDecoder(strings.NewReader(r.out[max(0, strings.Index(r.out, "{")):])).Decode(&result); err != nil ||
-		r.code != 1 || len(result.Unsafe) == 0 {
+	if err := json.Unmarshal([]byte(r.out), &result); err != nil || r.code != 1 || len(result.Unsafe) == 0 {
 		t.Fatalf("%v: %v", err, r)
 	}
 	s.prints("d1", "drain d1", 7, "d2 fails its check nginx", "clusterctl undrain d1")

@@ -126,7 +126,8 @@ func TestPairWithOneDown(t *testing.T) {
 
 	// Adopting also works after the VIP has left the director that has the changes.
 	w.prints("d1", "drain d2 -y", 7, "192.168.2.241 would have no owner")
-	w.prints("d1", "drain d2 -y --force", 1, "d2 has local changes that the VIPs' new owner lacks", "do not stop d2")
+	w.prints("d1", "drain d2 -y --force", 1, "d2 has local changes that the VIPs' new owner lacks",
+		"do not stop d2")
 	w.prints("d1", "status", 0, "no director holds the VIP 192.168.2.241",
 		"on d2: apply the local changes to all directors (clusterctl local adopt)")
 	w.prints("d1", "rs weight --local 192.168.2.221 9", 0)

@@ -75,7 +75,8 @@ func (d All) handOver(owner claim, to string) (Move, error) {
 	for _, vip := range owner.in.VIPs {
 		if !slices.Contains(m.VIPs, vip) {
 			todo := "give both directors the same configuration; clusterctl status shows how"
-			return m, refuse(todo+moveAnyway, "%s would have no owner: the configuration of %s lacks that VIP", vip, to)
+			return m, refuse(todo+moveAnyway,
+				"%s would have no owner: the configuration of %s lacks that VIP", vip, to)
 		}
 	}
 	target, _ := d.director(to)
@@ -92,7 +93,8 @@ func (d All) checkBackup(backup claim, unseen bool) error {
 	why, todo := "", "to see what to fix, run clusterctl status"
 	for _, x := range d.List {
 		in := d.instance(x.Name, name)
-		if x.Name == backup.node || in == nil || in.State != vrrp.Master.String() && in.State != vrrp.Backup.String() {
+		takesPart := in != nil && (in.State == vrrp.Master.String() || in.State == vrrp.Backup.String())
+		if x.Name == backup.node || !takesPart {
 			continue
 		}
 		flaw := forecast.Shortfall(d.status(x.Name), d.status(backup.node), name)
@@ -106,8 +108,8 @@ func (d All) checkBackup(backup claim, unseen bool) error {
 			why = ": its owner " + x.Name + " " + flaw
 		}
 	}
-	if why == "" && (backup.in.Master.IsValid() || unseen) { // only its adverts can show whether that owner lives
-		return nil
+	if why == "" && (backup.in.Master.IsValid() || unseen) {
+		return nil // only its adverts can show whether that owner lives
 	}
 	if d.drained(backup.node, backup.in) {
 		todo += ". " + backup.node + " is already drained; to let it serve: clusterctl undrain " +

@@ -47,8 +47,8 @@ func (d All) passesOver(to One, owner claim, instead func(spare string) string) 
 	if other == "" {
 		return nil
 	}
-	return refuse(fixCheck(to.Name, check)+instead(spare), "%s cannot take %s: its check %s fails, and %s is healthy",
-		to.Name, owner.in.Name, check, other)
+	return refuse(fixCheck(to.Name, check)+instead(spare),
+		"%s cannot take %s: its check %s fails, and %s is healthy", to.Name, owner.in.Name, check, other)
 }
 
 // whileFailing returns VIPOrder.WhileFailing for a failover to a director. If a check fails there, the

@@ -88,7 +88,8 @@ func (d *dashboard) tls(h *tls.ClientHelloInfo) (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{identity.ProtoHTTP},
 		Certificates: []tls.Certificate{*cert}, SessionTicketsDisabled: true}
 	// A program may have a user's key for the API. A browser cannot use one, and would prompt for a certificate.
-	if slices.Contains(h.SignatureSchemes, tls.Ed25519) && slices.Contains(h.SupportedVersions, tls.VersionTLS13) {
+	if slices.Contains(h.SignatureSchemes, tls.Ed25519) &&
+		slices.Contains(h.SupportedVersions, tls.VersionTLS13) {
 		cfg.ClientAuth = tls.RequestClientCert
 	}
 	return cfg, nil

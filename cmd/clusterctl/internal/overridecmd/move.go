@@ -277,7 +277,8 @@ type moveReport struct {
 }
 
 // await waits for a failover or an undo. limited has the command's timeout.
-func (m *moveFlags) await(ctx, limited context.Context, c *cli.Session, cl *api.Client, r *moveReport) (err error) {
+func (m *moveFlags) await(ctx, limited context.Context, c *cli.Session, cl *api.Client,
+	r *moveReport) (err error) {
 	missing := func(st *health.Status) string {
 		r.unfit = unfitBackups(st, m.req)
 		if m.req.Instance != "" && m.req.Undo {

@@ -64,6 +64,7 @@ func (v *vacancy) judge(st *health.Status, l health.VIPLine) (why string, final 
 	own, name := directorOf(st, v.name).Instance(l.Instance), console.Name(l.Instance)
 	was := cmp.Or(directorOf(v.before, v.name).Instance(l.Instance), own)
 	isHere := l.Owner == v.name || slices.Contains(l.Owners, v.name)
+	isMute := func(c health.Candidate) bool { return c.Node == v.name && c.State == "SILENT" }
 	switch {
 	case slices.ContainsFunc(v.answer.Stays, func(s directors.Stay) bool { return s.Instance == l.Instance }):
 		return "", true // the command reports those
@@ -73,7 +74,7 @@ func (v *vacancy) judge(st *health.Status, l health.VIPLine) (why string, final 
 		return "", true
 	case own.Beside != "":
 		return name + " is still on the host of " + v.name + ", where " + own.Beside + " owns it", false
-	case slices.ContainsFunc(l.Next, func(c health.Candidate) bool { return c.Node == v.name && c.State == "SILENT" }):
+	case slices.ContainsFunc(l.Next, isMute):
 		return "the vrrp worker of " + v.name + " does not report whether it holds " + name, false
 	case own.State == vrrp.Fault.String() && was.State != vrrp.Master.String(): // it is of no use to this VIP
 		return "", true
@@ -114,8 +115,8 @@ func (v *vacancy) judgeAdverts(l health.VIPLine, own, was node.InstanceStatus) (
 	v.nameOwner(l.Instance, owner)
 	due := v.duePriority(l.Owner, was)
 	if own.MasterPriority > 0 && own.MasterPriority < due && !failsClients(was) {
-		return fmt.Sprintf("%s is on %s, which does not answer and advertises priority %d instead of %d, so one of "+
-			"its checks probably fails", name, owner, own.MasterPriority, due), !own.Notifies
+		return fmt.Sprintf("%s is on %s, which does not answer and advertises priority %d instead of %d, "+
+			"so one of its checks probably fails", name, owner, own.MasterPriority, due), !own.Notifies
 	}
 	key := [2]string{l.Instance, own.Master.String()}
 	if v.adverts == nil {
@@ -160,7 +161,8 @@ func (v *vacancy) duePriority(director string, was node.InstanceStatus) int {
 	if at < 0 {
 		return 0
 	}
-	plain := forecast.Director{Instances: []node.InstanceStatus{was}}.Without(func(node.VIPOrder) bool { return true })
+	every := func(node.VIPOrder) bool { return true }
+	plain := forecast.Director{Instances: []node.InstanceStatus{was}}.Without(every)
 	weights := plain.Instances[0].Priority - was.Base
 	return min(max(file.Instances[at].Priority.V+weights, 1), vrrp.PriorityOwner-1)
 }
@@ -182,8 +184,8 @@ func lastVote(st *health.Status, name string) string {
 	if hasOwnQuorum := st.Quorum && st.Etcd == ""; leased == "" || !hasOwnQuorum || left > voters/2 {
 		return ""
 	}
-	return fmt.Sprintf(`without %s the cluster has no quorum, and "takeover quorum" then leaves %s without an owner`,
-		name, console.Name(leased))
+	return fmt.Sprintf(`without %s the cluster has no quorum, and "takeover quorum" then leaves %s `+
+		"without an owner", name, console.Name(leased))
 }
 
 // failsClients reports whether a director has found or suspects a fault of its own host.

@@ -77,7 +77,8 @@ func TestVacancy(t *testing.T) {
 				}
 			}))
 		}
-		if got := strings.Join(v.Unsafe, "; "); !strings.Contains(got, c.unsafe) || (got == "") != (c.unsafe == "") {
+		got := strings.Join(v.Unsafe, "; ")
+		if !strings.Contains(got, c.unsafe) || (got == "") != (c.unsafe == "") {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.unsafe)
 		}
 	}
