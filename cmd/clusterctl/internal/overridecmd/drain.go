@@ -83,8 +83,8 @@ func (d *drain) await(ctx, limited context.Context, answer api.MoveAnswer, probe
 
 // awaitOwners polls the status until the director may be stopped, until that cannot happen, or until the time is up.
 func (d *drain) awaitOwners(ctx, limited context.Context) error {
-	limit := cli.DefaultTimeout
-	if d.req.Local || d.req.Force {
+	limit, expectsSuccessor := cli.DefaultTimeout, !d.req.Local && !d.req.Force
+	if !expectsSuccessor {
 		limit = unknownSuccessorTimeout
 	}
 	if d.c.Timeout != 0 {
@@ -98,8 +98,8 @@ func (d *drain) awaitOwners(ctx, limited context.Context) error {
 		}
 		return ""
 	})
-	if ctx.Err() == context.DeadlineExceeded && len(d.Unsafe) > 0 {
-		return nil
+	if !expectsSuccessor && ctx.Err() == context.DeadlineExceeded && len(d.Unsafe) > 0 {
+		return nil // the lack of a successor is a result, and no timeout
 	}
 	return err
 }

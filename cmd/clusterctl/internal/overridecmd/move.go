@@ -72,8 +72,8 @@ test connections.
 The exit status is 0 only if the director holds no VIP, and its VIPs are on
 directors that serve them as well. The host may then be stopped. If that cannot
 happen, the command changes nothing and exits with 7. If it has not happened in
-time, the drain stays, and the exit status is 1. --force lifts the refusal, but
-does not change this rule.
+time, the drain stays, and the exit status is 9 or 1. --force lifts the refusal,
+but does not change this rule.
 
 With --local, a director that does not answer is judged by its adverts. If none
 takes over within 15 s (see --timeout), or its priority shows a failed check,
