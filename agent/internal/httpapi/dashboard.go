@@ -15,6 +15,7 @@ import (
 	"quorate/agent/inbound"
 	"quorate/agent/internal/auth"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/locator"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/node"
@@ -68,9 +69,10 @@ func (d *dashboard) start(wg *sync.WaitGroup) (stop func()) {
 }
 
 // expectsMemberKey reports whether a client must get the director's own Ed25519 certificate. Prometheus asks for it by
-// name. Members and clusterctl, of every release, offer only TLS 1.3 and at most one protocol.
+// name. Members and clusterctl, of every release, offer only TLS 1.3, and at most one protocol or the locator's.
 func expectsMemberKey(h *tls.ClientHelloInfo) bool {
-	isOurs := slices.Equal(h.SupportedVersions, []uint16{tls.VersionTLS13}) && len(h.SupportedProtos) <= 1
+	ourProtocols := len(h.SupportedProtos) <= 1 || slices.Contains(h.SupportedProtos, locator.Proto)
+	isOurs := ourProtocols && slices.Equal(h.SupportedVersions, []uint16{tls.VersionTLS13})
 	return slices.Contains(h.SignatureSchemes, tls.Ed25519) && (isOurs || h.ServerName == identity.ServerName)
 }
 
