@@ -41,9 +41,10 @@ func (s *Status) checkCandidate(l VIPLine, c claim, cs []claim) {
 			p.Todo = "to move the VIP: " + shellescape.QuoteCommand(p.Remedies[0].Command) + "; then " + p.Todo
 		} else if drained >= 0 {
 			p.Remedies = nil
-			p.fix("", "clusterctl", "undrain", line[drained].Name)
+			undrain, text := s.undrain(line[drained].Name)
+			p.fix(undrain.On, undrain.Command...)
 			p.Todo = fmt.Sprintf("%s passes its checks but is drained; if it may serve: %s. Otherwise, %s", line[drained].Name,
-				shellescape.QuoteCommand(p.Remedies[0].Command), p.Todo)
+				text, p.Todo)
 		}
 		return
 	}

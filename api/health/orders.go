@@ -34,9 +34,9 @@ func (s *Status) mergeOrders(reports []Report) {
 		for k := range s.Nodes {
 			if n := &s.Nodes[k]; o.Drains() && n.Name == o.Node {
 				n.Drained = &o
+				undrain, text := s.undrain(n.Name)
 				s.note(Healthy, problem.Drained, n.Name, n.Name+": "+o.String()+", since "+api.Day(o.Time)+until,
-					"to end the drain: clusterctl undrain "+shellescape.Quote(n.Name)).
-					of(n.Name, problem.Drain).fix("", "clusterctl", "undrain", n.Name)
+					"to end the drain: "+text).of(n.Name, problem.Drain).fix(undrain.On, undrain.Command...)
 			}
 		}
 		if o.Drains() && !slices.ContainsFunc(reports, func(r Report) bool { return r.Member.Name == o.Node }) {
@@ -131,4 +131,14 @@ func (s *Status) readyCommand(director, server string) ([]Remedy, string) {
 		}
 	}
 	return []Remedy{{Command: command}}, shellescape.QuoteCommand(command)
+}
+
+// undrain returns the remedy that ends a director's drain, and its text. Without quorum, only a local change can.
+func (s *Status) undrain(name string) (r Remedy, text string) {
+	if s.Quorum {
+		r.Command = []string{"clusterctl", "undrain", name}
+		return r, shellescape.QuoteCommand(r.Command)
+	}
+	r = Remedy{On: name, Command: []string{"clusterctl", "undrain", "--local", name}}
+	return r, "on " + name + ": " + shellescape.QuoteCommand(r.Command)
 }

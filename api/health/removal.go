@@ -31,8 +31,8 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 	switch {
 	case len(say) == 0:
 	case cluster.ProvesRemoval(members, self, denied):
-		s.note(Degraded, problem.RemovedMember, s.From, fmt.Sprintf("%s was removed from the cluster: its requests are rejected "+
-			"by %s",
+		s.note(Degraded, problem.RemovedMember, s.From, fmt.Sprintf("%s was removed from the cluster, or its key "+
+			"was replaced: its requests are rejected by %s",
 			s.From, strings.Join(say, ", ")),
 			"stop clusterd here; to reuse the host, empty its state directory and rejoin the cluster")
 		return true

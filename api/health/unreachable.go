@@ -87,10 +87,14 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return name + " " + api.NotUpgraded + ", so it cannot talk to the upgraded directors",
 			fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", name)
 	case failure == problem.WrongKey:
+		replace := "run clusterctl member replace " + shellescape.Quote(name)
+		if !s.canReplaceMembers() {
+			replace = `follow "Rejoin a director" in docs/incidents.md`
+		}
 		return text, fmt.Sprintf("that host cannot prove that it is %[1]s. If %[1]s was reinstalled or "+
-			"lost its state directory, its key is gone: run clusterctl member replace %[1]s. Otherwise, "+
+			"lost its state directory, its key is gone: %[3]s. Otherwise, "+
 			"another host has taken its IP address. To find that host: ip neigh show %[2]v",
-			shellescape.Quote(name), host)
+			shellescape.Quote(name), host, replace)
 	case failure == problem.NoRouteHere:
 		return text + fmt.Sprintf("; %s has no route to it", s.From),
 			fmt.Sprintf("on %s, check the route and the addresses: ip route get %v; ip -br addr", s.From, host)
@@ -148,7 +152,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			"systemctl status clusterd first"
 	case failure == problem.NoHost:
 		help := "clusterctl member replace --help"
-		if !s.Quorum && s.Etcd == "" { // which that command needs
+		if !s.canReplaceMembers() {
 			help = "clusterctl recover --help"
 		}
 		return text + heard,
@@ -306,3 +310,6 @@ func accused(m Report, reports []Report, of node.EventKind) (names []string) {
 	}
 	return names
 }
+
+// canReplaceMembers reports whether "member replace" can work, or only "recover".
+func (s *Status) canReplaceMembers() bool { return s.Quorum || s.Etcd != "" }
