@@ -418,13 +418,13 @@ func (x *crossCheck) samePriority(name string, all []placed) {
 		if p.Priority.V == 255 {
 			x.Errorf(pos, "same-priority", "priority", hint,
 				"%s: each of these directors would own the VIPs at startup", text)
-		} else if !slices.ContainsFunc(p.TrackScripts, func(t Track) bool { return x.configs[p.node].MarksPrimary(t.Name) }) {
-			when := ""
-			if x.configs[p.node].weighs(p.Instance) {
-				when = " while the tracked weights are equal"
-			}
-			x.Warnf(pos, "same-priority", "priority", hint,
-				"%s; the highest IP address would win the election%s", text, when)
+			continue
+		}
+		// With a tracker to decide, equal priorities are the usual way to prevent a failback.
+		own := x.configs[p.node]
+		byRole := slices.ContainsFunc(p.TrackScripts, func(t Track) bool { return own.MarksPrimary(t.Name) })
+		if !byRole && !own.weighs(p.Instance) {
+			x.Warnf(pos, "same-priority", "priority", hint, "%s; the highest IP address would win the election", text)
 		}
 	}
 }
