@@ -10,6 +10,7 @@ import (
 	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/config"
+	"quorate/internal/base/pulse"
 	"quorate/internal/program/console"
 	"quorate/node/directors"
 )
@@ -92,16 +93,42 @@ func (d *drain) awaitOwners(ctx, limited context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	early := make(chan string, 1)
+	if d.wasTrial() {
+		go d.watchAdverts(ctx, early, cancel)
+	}
 	err := cli.Await(ctx, d.cl, func(st *health.Status) string {
 		if d.look(st) {
 			return d.Unsafe[0]
 		}
 		return ""
 	})
+	select {
+	case why := <-early:
+		d.Unsafe = []string{why}
+		return nil
+	default:
+	}
 	if !expectsSuccessor && ctx.Err() == context.DeadlineExceeded && len(d.Unsafe) > 0 {
 		return nil // the lack of a successor is a result, and no timeout
 	}
 	return err
+}
+
+// watchAdverts ends the wait as soon as a successor shows a failed check. Clients fail from then on, and the
+// cluster's status would take seconds, because it waits for the silent member.
+func (d *drain) watchAdverts(ctx context.Context, found chan<- string, endWait func()) {
+	for pulse.Sleep(ctx, 50*time.Millisecond) {
+		own, err := d.cl.Node(ctx)
+		if err != nil {
+			continue
+		}
+		if why := d.loweredSuccessor(own.Instances); why != "" {
+			found <- why
+			endWait()
+			return
+		}
+	}
 }
 
 // wasTrial reports whether the drain went ahead only because it could not ask the other directors. A director that

@@ -114,9 +114,8 @@ func (v *vacancy) judgeAdverts(l health.VIPLine, own, was node.InstanceStatus) (
 	name, owner := console.Name(l.Instance), cmp.Or(l.Owner, l.Beside, l.Heard)
 	v.nameOwner(l.Instance, owner)
 	due := v.duePriority(l.Owner, was)
-	if own.MasterPriority > 0 && own.MasterPriority < due && !failsClients(was) {
-		return fmt.Sprintf("%s is on %s, which does not answer and advertises priority %d instead of %d, "+
-			"so one of its checks probably fails", name, owner, own.MasterPriority, due), !own.Notifies
+	if why := lowered(owner, due, own, was); why != "" {
+		return why, !own.Notifies
 	}
 	key := [2]string{l.Instance, own.Master.String()}
 	if v.adverts == nil {
@@ -139,6 +138,35 @@ func (v *vacancy) judgeAdverts(l health.VIPLine, own, was node.InstanceStatus) (
 	}
 	v.Unverified = append(v.Unverified, owner+", so its fitness is unknown; "+evidence)
 	return "", true
+}
+
+// lowered describes an owner that advertises less than its due priority, or returns "".
+func lowered(owner string, due int, own, was node.InstanceStatus) string {
+	if own.MasterPriority == 0 || own.MasterPriority >= due || failsClients(was) {
+		return ""
+	}
+	return fmt.Sprintf("%s is on %s, which does not answer and advertises priority %d instead of %d, "+
+		"so one of its checks probably fails", console.Name(own.Name), owner, own.MasterPriority, due)
+}
+
+// loweredSuccessor judges the drained director's own instances, and describes a VIP that has moved to the only
+// silent director with a lowered priority. A notify script may still start the service there.
+func (v *vacancy) loweredSuccessor(instances []node.InstanceStatus) string {
+	silent := silentDirectors(v.before)
+	if len(silent) != 1 || len(v.before.Nodes) != 2 {
+		return ""
+	}
+	for _, own := range instances {
+		was := directorOf(v.before, v.name).Instance(own.Name)
+		hasMoved := was != nil && was.State == vrrp.Master.String() && own.State == vrrp.Backup.String()
+		if !hasMoved || own.Notifies {
+			continue
+		}
+		if why := lowered(silent[0], v.duePriority(silent[0], *was), own, *was); why != "" {
+			return why
+		}
+	}
+	return ""
 }
 
 // nameOwner completes a move whose successor was not known beforehand.

@@ -69,8 +69,10 @@ func TestVacancy(t *testing.T) {
 		})
 		v.files, _ = config.Render("k", config.Files{"k": "vrrp_instance VI_1 {\n interface eth0\n " +
 			"virtual_router_id 51\n priority 100\n virtual_ipaddress {\n 10.0.0.100\n }\n}\n"}, []string{"d2"})
+		var own []node.InstanceStatus
 		for _, received := range []uint64{0, c.adverts} {
 			v.look(pairStatus(t, c.owner, func(d1, d2 *health.Report) {
+				own = d1.Status.Instances
 				first(d1).Order, first(d1).AdvertsReceived = &node.VIPOrder{Node: "d1"}, received
 				if c.edit != nil {
 					c.edit(d1, d2)
@@ -80,6 +82,11 @@ func TestVacancy(t *testing.T) {
 		got := strings.Join(v.Unsafe, "; ")
 		if !strings.Contains(got, c.unsafe) || (got == "") != (c.unsafe == "") {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.unsafe)
+		}
+		// The director's own report is enough to see a lowered priority.
+		v.before.Nodes[1].State = "unreachable"
+		if early := v.loweredSuccessor(own); (early != "") != strings.Contains(c.unsafe, "instead of") {
+			t.Errorf("%s: the adverts alone give %q", c.name, early)
 		}
 	}
 }
