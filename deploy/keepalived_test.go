@@ -132,10 +132,17 @@ func testDpkgAlone(t *testing.T, dist string) {
 		h.must("d1", "dpkg -i this/quorate{,-keepalived}_*.deb && "+isOurs)
 		h.must("d2", "dpkg -i this/quorate{-keepalived,}_*.deb && "+isOurs)
 	})
+	h.quietly(func() { // a removal that is killed must not leave the service unstoppable
+		h.must("d1", `sed -i '2i kill -KILL $PPID' /var/lib/dpkg/info/keepalived.prerm && ! dpkg -r keepalived`)
+		h.must("d1", "sleep 2 && sed -i 2d /var/lib/dpkg/info/keepalived.prerm && "+
+			"systemctl show -p RefuseManualStop keepalived | grep =no")
+	})
 	h.quietly(func() {
 		h.must("d1", "dpkg -r keepalived && "+isOurs+" && test -x /etc/init.d/keepalived")
 		h.must("d2", "dpkg -P keepalived && "+isOurs+" && test -x /etc/init.d/keepalived")
-		h.must("d1", "! apt-get remove -y quorate >out 2>&1 && grep 'without any keepalived' out && "+isOurs)
+		for _, name := range []string{"quorate-keepalived", "quorate"} {
+			h.must("d1", "! apt-get remove -y "+name+" >out 2>&1 && grep 'without any keepalived' out && "+isOurs)
+		}
 	})
 	h.must("d1", "bash distro.sh home && "+isTheirs)
 	h.must("client", "bash pair.sh await d1")

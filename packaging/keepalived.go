@@ -94,7 +94,7 @@ func addTriggers(rpm *rpmpack.RPM) {
 		triggerIn, triggerUn, triggerPostUn                             = 1 << 16, 1 << 17, 1 << 18
 
 		// The first argument is 0 when quorate-keepalived itself goes. A failure would stop the erasure.
-		guard = `[ "$1" = 0 ] || sh /usr/share/quorate/guard rpm %s || true`
+		guard = `[ "$1" = 0 ] || sh /usr/share/quorate/guard rpm %s $PPID || true`
 	)
 	texts := func(tag int, list ...string) { rpm.AddCustomTag(tag, rpmpack.EntryStringSlice(list)) }
 	texts(tagScripts, fmt.Sprintf(guard, "installed"), fmt.Sprintf(guard, "before"), fmt.Sprintf(guard, "after"))
