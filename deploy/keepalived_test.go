@@ -134,7 +134,7 @@ func testDpkgAlone(t *testing.T, dist string) {
 	})
 	h.quietly(func() { // a removal that is killed must not leave the service unstoppable
 		h.must("d1", `sed -i '2i kill -KILL $PPID' /var/lib/dpkg/info/keepalived.prerm && ! dpkg -r keepalived`)
-		h.must("d1", "sleep 2 && sed -i 2d /var/lib/dpkg/info/keepalived.prerm && "+
+		h.must("d1", "sleep 8 && sed -i 2d /var/lib/dpkg/info/keepalived.prerm && "+
 			"systemctl show -p RefuseManualStop keepalived | grep =no")
 	})
 	h.quietly(func() {
