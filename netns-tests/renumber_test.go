@@ -232,3 +232,22 @@ func TestRenumberedOwnerServes(t *testing.T) {
 	w.follow(owner, "port.address")
 	w.comesToBeHealthy(hosts...)
 }
+
+// With etcd, each host of a renumbered pair has quorum and still cannot be reached. The owner must not take its
+// backup for a foreign router. Each status begins with the command that the host itself needs.
+func TestRenumberedPairWithQuorumFailsOver(t *testing.T) {
+	t.Parallel()
+	hosts := []string{"d1", "d2"}
+	w := newWorld(t, "d1", "d2", "client")
+	endpoints := w.etcd("client")
+	w.formServing(w.write("site.conf", siteConf(false, hosts...)), hosts...)
+	w.ctl("d1", "migrate", "--to", "etcd", "--etcd", endpoints)
+	w.bootWith(map[string]string{"d1": "192.168.2.31", "d2": "192.168.2.32"}, hosts...)
+	w.owned(10*time.Second, "d1", vip, hosts...)
+	for _, h := range hosts {
+		w.comesToPrint(15*time.Second, h, "status", "etcd ok", "DEGRADED: "+h+": this director is unreachable")
+	}
+	w.tryCtl("d1", "drain", "--local", "--force", "--yes", "--timeout", "5s")
+	w.owned(10*time.Second, "d2", vip, hosts...)
+	w.steady(2*time.Second, "d2", vip, hosts...)
+}

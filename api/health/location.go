@@ -182,3 +182,9 @@ func addressRemedies(c node.Condition, r Report) []Remedy {
 	}
 	return nil
 }
+
+// isOwnAddress reports whether a problem is that this director cannot open its cluster port. The silence of the other
+// members may follow from that, so its remedy comes first.
+func (s *Status) isOwnAddress(p Problem) bool {
+	return p.Kind == node.EventPortAddress && p.Concerns(s.From)
+}

@@ -101,7 +101,8 @@ func (s *Status) rankProblems() {
 	slices.SortStableFunc(all, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(b.Verdict.rank(), a.Verdict.rank()),
 			api.CompareBool(b.isFullTable(), a.isFullTable()),
-			api.CompareBool(s.isOwnLoss(b), s.isOwnLoss(a)))
+			api.CompareBool(s.isOwnLoss(b), s.isOwnLoss(a)),
+			api.CompareBool(s.isOwnAddress(b), s.isOwnAddress(a)))
 	})
 	byCode := map[Code][]int{}
 	for k := range all {

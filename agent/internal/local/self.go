@@ -32,6 +32,7 @@ type Self struct {
 
 	id      atomic.Pointer[identity.Identity]
 	clone   atomic.Bool
+	missing atomic.Bool
 	probing sync.Mutex // write probes share a file name
 
 	mu         sync.Mutex
@@ -70,6 +71,12 @@ func (s *Self) SwapID(old, id *identity.Identity) bool { return s.id.CompareAndS
 
 // IsClone reports whether another host was found running with this director's key. See package locator.
 func (s *Self) IsClone() bool { return s.clone.Load() }
+
+// LacksAddress reports whether the host lacks its cluster address, so that no member can connect to it.
+func (s *Self) LacksAddress() bool { return s.missing.Load() }
+
+// SetLacksAddress records the answer of LacksAddress, and returns the previous one.
+func (s *Self) SetLacksAddress(lacks bool) (was bool) { return s.missing.Swap(lacks) }
 
 // SetClone records the answer of IsClone.
 func (s *Self) SetClone(is bool) { s.clone.Store(is) }

@@ -29,7 +29,6 @@ type Service struct {
 
 	book     book
 	outdated outdatedCache
-	missing  atomic.Bool   // the host lacks its cluster address
 	cleared  atomic.Bool   // a member has answered a survey that found no original
 	contact  atomic.Bool   // see HasContact
 	surveyed chan struct{} // closed when the store need not wait for the first survey
@@ -59,7 +58,7 @@ func (s *Service) Load() {
 
 // SetMissing records whether the host lacks its cluster address.
 func (s *Service) SetMissing(missing bool) {
-	if was := s.missing.Swap(missing); missing && !was {
+	if was := s.Self.SetLacksAddress(missing); missing && !was {
 		s.cleared.Store(false) // a running VM can be cloned too
 	}
 }
@@ -89,7 +88,7 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) AwaitSurvey() { <-s.surveyed }
 
 // isDisplaced reports whether the member list has an address for this director that is not its own.
-func (s *Service) isDisplaced() bool { return s.missing.Load() || s.isUnlisted() }
+func (s *Service) isDisplaced() bool { return s.Self.LacksAddress() || s.isUnlisted() }
 
 func (s *Service) isUnlisted() bool {
 	id := s.Self.ID()
@@ -233,7 +232,7 @@ func (s *Service) targets() []string {
 			list = append(list, m.Address)
 		}
 	}
-	if s.missing.Load() {
+	if s.Self.LacksAddress() {
 		list = append(list, id.Address)
 	}
 	if own := s.Peers.Fleet.Own(); inDoubt && !own.Store.HasQuorum {
@@ -257,7 +256,7 @@ func onMemberPorts(host netip.Addr, members []cluster.Member) (list []string) {
 
 func (s *Service) presence() presence {
 	p := presence{Sources: s.Peers.Sources(s.Self.Name()), Clone: s.Clone()}
-	if !s.missing.Load() {
+	if !s.Self.LacksAddress() {
 		p.Address = s.Self.ID().Address
 	}
 	return p
@@ -272,7 +271,7 @@ func (s *Service) isOwnNonce(nonce string) bool {
 // Describe adds what is unusual about the members' addresses to a status.
 func (s *Service) Describe(st *api.NodeStatus) {
 	l := api.Location{Clone: s.Clone(), Clones: s.sightings(), Outdated: s.outdatedAddresses()}
-	if s.missing.Load() {
+	if s.Self.LacksAddress() {
 		if l.Missing = true; s.Self.ID().Next == "" { // otherwise the operator has chosen the address
 			l.Unlisted = s.Guess()
 		}

@@ -33,8 +33,9 @@ func (s *Set) SyncVRRP() {
 	if st := s.store.Current(); st != nil && st.Status().HasQuorum {
 		n.quorum = time.Now()
 	}
-	// After a while without quorum, the member list may be out of date.
-	alone := time.Since(n.quorum) > 3*time.Second
+	// After a while without quorum, the member list may be out of date. So it may if this host has another
+	// address: a member that has moved too cannot say so.
+	alone := time.Since(n.quorum) > 3*time.Second || s.self.LacksAddress()
 	list, members := []node.Neighbour{}, s.self.Members()
 	s.mu.Lock()
 	for _, m := range members {
