@@ -158,7 +158,8 @@ func (d *day) verify() {
 	d.must(owner.name(), "systemctl mask --now nginx")
 	d.awaitService(d.other(owner))
 	if d.converted { // by its check script
-		d.must(owner.name(), "timeout 20 sh -c 'until systemctl is-active keepalived | grep -x inactive; do sleep 0.2; done'")
+		d.must(owner.name(), "timeout 20 sh -c "+
+			"'until systemctl is-active keepalived | grep -x inactive; do sleep 0.2; done'")
 	}
 	d.must(owner.name(), "systemctl unmask nginx && systemctl start nginx")
 	if d.converted {

@@ -64,7 +64,8 @@ type walk struct {
 
 // tour passes every station in both directions, and is the start of CI's walk.
 const tour = "forward-over-vrid:2,forward:2,forward-over-password:1,forward:1,purge:1,distribution:2," +
-	"forward:1,needrestart:2,forward:2,role:1,distribution:1,forget:1,refuse:1,cold:1,reboot:1,back:2,home-over-vip:1,back:2"
+	"forward:1,needrestart:2,forward:2,role:1,distribution:1,forget:1,refuse:1,cold:1,reboot:1," +
+	"back:2,home-over-vip:1,back:2"
 
 // testWalk makes seeded moves on systemd hosts with the real packages. One host of each pair has apt, and the other dnf.
 func testWalk(t *testing.T, dist, next string) {

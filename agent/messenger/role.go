@@ -55,7 +55,8 @@ func (m *Messenger) role(ctx context.Context) role {
 	return role{first, time.Since(m.whole)}
 }
 
-// isOutside reports whether a host must leave the alerts to the members: it was removed, or is a running member's clone.
+// isOutside reports whether a host must leave the alerts to the members: it was removed, or is a
+// running member's clone.
 func isOutside(st api.NodeStatus) bool {
 	isClone := st.Location != nil && st.Location.Clone != nil && st.Location.Clone.OriginalRuns
 	return st.Removed != nil || isClone

@@ -157,7 +157,8 @@ func (s *Status) noteOutdated(own Report, reports []Report) {
 	}
 }
 
-// unlocated returns the directors whose present address is unknown, and one of them whose old address another has taken.
+// unlocated returns the directors whose present address is unknown, and one of them whose old address
+// another has taken.
 func unlocated(changes []api.AddressChange, reports []Report) (names []string, displaced string) {
 	for _, r := range reports {
 		isKnown := slices.ContainsFunc(changes,

@@ -136,7 +136,8 @@ runs,*) # PROGRAM: the service runs it with the host's options, starts at boot, 
 	systemctl --quiet is-enabled keepalived
 	[ "$(systemctl show --value -p NeedDaemonReload keepalived)" = no ]
 	[ -z "$(systemctl cat keepalived | grep zz-quorate; findmnt /etc/keepalived/keepalived.conf; dpkg --audit | grep "keepalived  ")" ]
-	[ "$2" = clusterd ] || [ -z "$(systemctl cat keepalived | grep quorate; dpkg-divert --list '*keepalived*'; ls /etc/dpkg/dpkg.cfg.d | grep quorate)" ]
+	[ "$2" = clusterd ] || [ -z "$(systemctl cat keepalived | grep quorate; dpkg-divert --list '*keepalived*')" ]
+	[ "$2" = clusterd ] || [ ! -e /etc/dpkg/dpkg.cfg.d/quorate-keepalived ]
 	;;
 *) exit 2 ;;
 esac

@@ -65,8 +65,9 @@ differ from the first run, the command reports the difference and exits with 7.`
 			if err != nil {
 				return err
 			}
-			return c.Print(map[string]any{"result": "joined", "cluster": id.Cluster, "name": id.Name, "address": id.Address,
-				"state_dir": o.StateDir, "members": id.Roster.Members, "policy_lacks": lacks}, func(w io.Writer) {
+			return c.Print(map[string]any{"result": "joined", "cluster": id.Cluster, "name": id.Name,
+				"address": id.Address, "state_dir": o.StateDir, "members": id.Roster.Members,
+				"policy_lacks": lacks}, func(w io.Writer) {
 				console.Say(w, "joined cluster %s as %s at %s (%d members; state in %s)\n",
 					id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 				if len(lacks) > 0 {
