@@ -90,7 +90,7 @@ func (d *day) firstDay() {
 	}
 	if !d.converted {
 		d.must("d1", "clusterctl wait --for=healthy && sed /@d3/d /usr/share/doc/quorate/examples/nginx.conf "+
-			">nginx.conf && clusterctl push nginx.conf --watch 0 >out 2>&1 && ! grep warning out")
+			">nginx.conf && clusterctl push nginx.conf --watch 0 >out 2>&1 && grep ', 0 warnings' out")
 	}
 	d.verify()
 }
