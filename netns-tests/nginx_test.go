@@ -202,7 +202,8 @@ func TestNginx(t *testing.T) {
 					if !cluster && strings.Contains(r.out, "no director has taken over") {
 						t.Fatalf("%s claims what a standalone director cannot know: %v", command, r)
 					}
-					if !strings.Contains(strings.Join(strings.Fields(r.out), " "), "HTTP_GET 127.0.0.1:80: GET /%: "+reason) {
+					said := regexp.MustCompile(`HTTP_GET 127\.0\.0\.1:80: GET /%: ` + reason)
+					if !said.MatchString(strings.Join(strings.Fields(r.out), " ")) {
 						time.Sleep(200 * time.Millisecond) // each attempt starts a process
 						return r.String()
 					}
@@ -219,7 +220,7 @@ func TestNginx(t *testing.T) {
 				s.served(vip.String(), backup)
 				took := time.Since(start)
 				t.Logf("%s served the client %v after nginx was killed on %s", backup, took, owner)
-				explains(owner, "connection refused")
+				explains(owner, "connection (refused|reset)") // reset if the kill meets a request
 				s.startNginx(owner)
 				if took > time.Second {
 					return fmt.Errorf("the client was served again after %v, want at most 1 s", took)
