@@ -51,22 +51,47 @@ func (h *handover) dump(ctx context.Context) ([]*instance, error) {
 		patterns = append(patterns, strings.TrimSuffix(named, filepath.Ext(named))+"*")
 	}
 	before := dumpFiles(k.Root(), patterns)
-	if err := h.parent.Signal(syscall.SIGUSR1); err != nil {
-		return nil, fmt.Errorf("cannot ask keepalived for its state: %w", err)
-	}
-	for pulse.Sleep(ctx, 20*time.Millisecond) {
+	read := func() []*instance {
 		for path, changed := range dumpFiles(k.Root(), patterns) {
 			if changed.Equal(before[path]) || k.HasOpen(strings.TrimPrefix(path, k.Root())) {
 				continue
 			}
 			text, err := userfile.Kind{Max: 1 << 30}.Read(path)
 			if list := parseDump(string(text)); err == nil && len(list) > 0 {
-				return list, nil
+				return list
 			}
 		}
+		return nil
 	}
-	return nil, fmt.Errorf("keepalived did not write its instances to %s after SIGUSR1",
-		filepath.Join(dir, "keepalived.data"))
+	list, err := awaitDump(ctx, time.Second, func() error { return h.parent.Signal(syscall.SIGUSR1) }, read)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("cannot ask keepalived for its state: %w", err)
+	case list == nil:
+		return nil, fmt.Errorf("keepalived did not write its instances to %s after SIGUSR1",
+			filepath.Join(dir, "keepalived.data"))
+	}
+	return list, nil
+}
+
+// awaitDump asks until a dump can be read, and returns nil if ctx ends first. A request that meets a reload may
+// yield no usable dump. The pause doubles, because a large dump must not be overwritten before it is complete.
+func awaitDump(ctx context.Context, pause time.Duration, ask func() error,
+	read func() []*instance) ([]*instance, error) {
+	for askAt := time.Now(); ; {
+		if !time.Now().Before(askAt) {
+			if err := ask(); err != nil {
+				return nil, err
+			}
+			askAt, pause = time.Now().Add(pause), 2*pause
+		}
+		if !pulse.Sleep(ctx, 20*time.Millisecond) {
+			return nil, nil
+		}
+		if list := read(); list != nil {
+			return list, nil
+		}
+	}
 }
 
 // dumpName returns the path that state_dump_file gives, or "". It may name a directory, a file in dir, or
