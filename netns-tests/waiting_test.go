@@ -82,6 +82,7 @@ func TestWaitingClients(t *testing.T) {
 		s.arrives("d1")
 		s.startWaiters("d1")
 		s.wait(localPort, "d1")
+		time.Sleep(knownAfter) // as in the other cases; a client that still awaits an ACK would send again
 		before := len(s.waiting())
 		s.end("d1", "keepalived", syscall.SIGTERM)
 		s.arrives("d2")
