@@ -50,6 +50,8 @@ type Cluster struct {
 	Heal []ForInstances `json:",omitzero"`
 	// ReleaseClients are the release_clients lines: on or off. See ReleasesClients.
 	ReleaseClients []ForInstances `json:",omitzero"`
+	// DrainConnections are the drain_connections lines: a number of seconds. See DrainTime.
+	DrainConnections []ForInstances `json:",omitzero"`
 	// Probes are the services that vip_probe lines name.
 	Probes []Value[netip.AddrPort]
 	// BGP is the bgp block, or nil.
@@ -198,6 +200,7 @@ func clusterRules() []rule {
 			func(d *decoder) *[]ForInstances { return &d.cfg.Cluster.Heal }, "on", "off")},
 		{block: G, keyword: "release_clients", args: anyWords, set: forInstances(
 			func(d *decoder) *[]ForInstances { return &d.cfg.Cluster.ReleaseClients }, "on", "off")},
+		{block: G, keyword: "drain_connections", args: anyWords, set: addDrainTime},
 		{block: G, keyword: "vip_probe", args: 2, set: addProbe},
 	}
 }
@@ -256,7 +259,8 @@ func forInstances(list func(*decoder) *[]ForInstances, values ...string) setter 
 // lists are the lines that may name instances, by their keyword.
 func (c *Cluster) lists() []clusterList {
 	return []clusterList{{"takeover", c.Takeover}, {"without_quorum", c.WithoutQuorum}, {"fence", c.Fence},
-		{"dead_interval", c.DeadIntervals}, {"heal", c.Heal}, {"release_clients", c.ReleaseClients}}
+		{"dead_interval", c.DeadIntervals}, {"heal", c.Heal}, {"release_clients", c.ReleaseClients},
+		{"drain_connections", c.DrainConnections}}
 }
 
 type clusterList struct {

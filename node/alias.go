@@ -84,6 +84,8 @@ const (
 	EventCheckUnreadable       = event.EventCheckUnreadable
 	EventCheckUp               = event.EventCheckUp
 	EventCheckWeight           = event.EventCheckWeight
+	EventClientsDrained        = event.EventClientsDrained
+	EventClientsDraining       = event.EventClientsDraining
 	EventClientsReleased       = event.EventClientsReleased
 	EventClockJumped           = event.EventClockJumped
 	EventClockSkewed           = event.EventClockSkewed

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/stranded"
 	"quorate/node"
 	"quorate/node/announce"
 )
@@ -133,6 +134,7 @@ type Status struct {
 	Heard      []node.HeardRouter
 	Trackers   []node.TrackerStatus
 	Probes     []fitness.Probe
+	Drains     []stranded.Drain
 	BGP        *announce.Status
 }
 

@@ -20,6 +20,9 @@ type Facts struct {
 	Released   int `json:"released,omitempty"`
 	Unanswered int `json:"unanswered,omitempty"`
 	OverLimit  int `json:"over_limit,omitempty"`
+	// Connections are those that a former owner has at clients.draining, and those that it has left at
+	// clients.drained.
+	Connections int `json:"connections,omitempty"`
 }
 
 // Cases of entries and conditions, besides those of package vrrp.

@@ -23,6 +23,8 @@ func Kinds() []EventKind {
 		"check.unreadable",
 		"check.up",
 		"check.weight",
+		"clients.drained",
+		"clients.draining",
 		"clients.released",
 		"clock.jumped",
 		"clock.skewed",

@@ -56,6 +56,10 @@ const (
 	EventCheckUp EventKind = "check.up"
 	// A health check changed the weight of a real server.
 	EventCheckWeight EventKind = "check.weight"
+	// A former owner has stopped finishing its connections. The case says why.
+	EventClientsDrained EventKind = "clients.drained"
+	// After a planned move, the former owner has begun to finish its connections.
+	EventClientsDraining EventKind = "clients.draining"
 	// After a move, the new owner has reset the connections that still waited for the former one.
 	EventClientsReleased EventKind = "clients.released"
 	// The system clock was stepped.
