@@ -20,14 +20,17 @@ const (
 // listCopy is what one life of another director has published. A silent director's copy stays for as long as nobody
 // serves the VIP, because an operator may promote a database hours after a power loss.
 type listCopy struct {
-	member  string
-	life    uint64
-	heard   time.Duration
-	relayed bool // only another director has heard this life
-	entries []entry
-	book    book
-	missing [pageCount]bool
-	next    uint8 // the page to ask for first, so that busy ones cannot starve the rest
+	member string
+	life   uint64
+	heard  time.Duration
+	// steadySince is when it was first heard after its last silence.
+	steadySince time.Duration
+	paths       []*testedPath
+	relayed     bool // only another director has heard this life
+	entries     []entry
+	book        book
+	missing     [pageCount]bool
+	next        uint8 // the page to ask for first, so that busy ones cannot starve the rest
 }
 
 func (c *listCopy) live(now time.Duration) bool { return now-c.heard < silentAfter }
@@ -92,8 +95,12 @@ func (m *Machine) hearNotice(ev Heard) {
 		c = &listCopy{member: ev.Member, life: n.Life}
 		m.copies = append(m.copies, c)
 	}
+	if c.entries == nil || !c.live(m.now) {
+		c.steadySince = m.now
+	}
 	c.take(n, m.now)
 	c.relayed = false
+	m.sendTests(c)
 	m.askForPages(c)
 	m.relayTo(c)
 }
@@ -103,6 +110,9 @@ func (c *listCopy) take(n notice, heard time.Duration) {
 	for k := range n.VIPs {
 		if was := c.entry(n.VIPs[k].VIP); was != nil {
 			n.VIPs[k].offered, n.VIPs[k].spared = was.offered, was.spared
+		}
+		if keeps := time.Duration(n.VIPs[k].Keeps); keeps > 0 {
+			n.VIPs[k].keepsUntil = heard + keeps*time.Second
 		}
 	}
 	c.heard, c.entries = heard, n.VIPs

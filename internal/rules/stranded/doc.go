@@ -17,6 +17,13 @@
 //	release.go   it tickles them, and counts the results
 //	linger.go    it goes on trying those that never answer, at a low rate
 //
+// With drain_connections, a planned move releases no client until the former owner has finished:
+//
+//	readiness.go the owner tests whether the others could pass packets on to it
+//	finish.go    the former owner keeps the VIP as a silent address, and decides when that ends
+//	forward.go   the new owner has its kernel pass the listed connections on
+//	drains.go    the status and the events
+//
 // The lists travel on the members' streams and stay in memory. They need neither quorum nor a store, and an external
 // etcd never sees a client's address.
 //

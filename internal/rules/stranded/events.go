@@ -12,7 +12,10 @@ type Event interface{ event() }
 type Tick struct{}
 
 // Configure replaces the VIPs whose clients are released.
-type Configure struct{ Site Site }
+type Configure struct {
+	Site  Site
+	Found Inspection
+}
 
 // Standings has the state of each VIP's instance. A missing VIP is Away.
 type Standings map[netip.Addr]Standing

@@ -23,8 +23,8 @@ const (
 	reportWait = 2400 * time.Millisecond
 	// aloneLimit is how long a director that reaches no client at all goes on asking.
 	aloneLimit = time.Hour
-	// spareFor is how long a silent primary without the VIP keeps its clients while its host may be up. That
-	// is longer than a restart or an upgrade of its clusterd takes.
+	// spareFor is how long a silent primary or finishing director keeps its clients while its host may be
+	// up. That is longer than a restart or an upgrade of its clusterd takes.
 	spareFor = 30 * time.Second
 )
 
@@ -155,8 +155,8 @@ func (m *Machine) startSeek() {
 				m.await(c, e, v)
 			}
 			word, heard := m.lastWord(c, v)
-			host, mayBePrimary := Neighbour{v.Interface, word.Host.Addr}, !heard && v.staysPrimary(word.Role)
-			if mayBePrimary && host.Addr.IsValid() && !slices.Contains(s.Hosts, host) {
+			host, mayServe := Neighbour{v.Interface, word.Host.Addr}, !heard && m.keepsClients(v, word)
+			if mayServe && host.Addr.IsValid() && !slices.Contains(s.Hosts, host) {
 				s.Hosts = append(s.Hosts, host)
 			}
 		}

@@ -41,7 +41,7 @@ func newSegment(site Site) *segment {
 		s.conns = append(s.conns, testConn(vip4, k<<16))
 		s.book.add(1, s.conns[k])
 	}
-	s.step(Configure{site})
+	s.step(Configure{Site: site})
 	return s
 }
 
@@ -332,6 +332,9 @@ func TestLargestNoticeFits(t *testing.T) {
 		a[15] = byte(k)
 		entries = append(entries, entry{VIP: netip.AddrFrom16(a), Role: serves, MAC: ownerMAC[:], Lists: true,
 			Excess: maxExcess, Unreached: true, Host: Host{netip.AddrFrom16(a), ownerMAC[:]}})
+		if e := &entries[k]; k < MaxDrained {
+			e.Port, e.Keeps, e.Obstacle, e.Listens = ownerMAC[:], 86400, NoForwarding, true
+		}
 	}
 	if size := len(encodeNotice(1<<63, entries, &b)); size > 40<<10 {
 		t.Errorf("%d bytes", size)

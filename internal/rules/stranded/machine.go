@@ -35,6 +35,10 @@ type Machine struct {
 	seeking   bool
 	delayed   []*tally // see delayReports
 	release   release
+
+	inspectAt time.Duration
+	round     round
+	drains    reports
 }
 
 // vip is the state of one VIP on this host.
@@ -49,17 +53,25 @@ type vip struct {
 	review    review
 	tenure
 	rivalry
+
+	// The rest is for drain_connections.
+	ready Readiness
+	finish
+	fwd       forwarding
+	request   request
+	refusedAt time.Duration // when the kernel has refused a Forward, or 0
 }
 
 func (v *vip) held() bool { return v.standing.isMaster() && v.present }
 
 // role is away only if the instance is known to be neither MASTER nor BACKUP. The standing and the address arrive
-// separately, so the address may already have left a MASTER.
+// separately, so the address may already have left a MASTER. With drain_connections that one still holds the VIP,
+// because the successor would release its clients before it has begun to finish them.
 func (v *vip) role() role {
 	switch {
 	case v.unrivalled:
 		return serves
-	case v.held():
+	case v.held(), v.standing.isMaster() && v.DrainTime > 0:
 		return holds
 	case v.standing != Away || !v.informed:
 		return standby
@@ -79,7 +91,7 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 	}
 	switch ev := ev.(type) {
 	case Configure:
-		m.configure(ev.Site)
+		m.configure(ev)
 	case Standings:
 		m.standings = ev
 		m.updateVIPs()
@@ -98,6 +110,16 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 		m.sought(ev)
 	case Answers:
 		m.release.hear(now, ev)
+	case Inspection:
+		m.inspected(ev)
+	case TestArrived:
+		m.testArrived(ev)
+	case Forwarded:
+		m.forwarded(ev)
+	case NotKeeping:
+		if v := m.byAddr[ev.VIP]; v != nil && v.isFinishing() {
+			m.endFinish(v, Outcome{Cause: ev.Cause})
+		}
 	case Shutdown:
 		m.shutdown()
 		return
@@ -114,9 +136,13 @@ func (m *Machine) advance() {
 		m.beatAt = m.now + beat
 		m.readCounters()
 		m.locate()
+		m.inspect()
 		m.forgetSilent()
 	}
 	m.judgeRivals()
+	m.advanceTests()
+	m.advanceFinish(isBeat)
+	m.advanceForwarding(isBeat)
 	m.adoptOrphans()
 	m.yield()
 	m.followTenures()
@@ -136,22 +162,30 @@ func (m *Machine) Ready() []Action {
 
 // Deadline returns when to call Step(now, Tick{}) next.
 func (m *Machine) Deadline() (time.Duration, bool) {
-	next := min(m.beatAt, m.release.deadline(), m.nextSeek(), m.nextReview())
+	next := min(m.beatAt, m.release.deadline(), m.nextSeek(), m.nextReview(), m.nextFinish())
 	return next, len(m.vips) > 0 && !m.stopped
 }
 
 func (m *Machine) emit(a Action) { m.out = append(m.out, a) }
 
-func (m *Machine) configure(s Site) {
-	was := m.byAddr
-	m.marks, m.vips, m.byAddr = s.marks, nil, map[netip.Addr]*vip{}
-	for _, setting := range s.VIPs {
-		v := was[setting.Addr]
-		if v == nil {
-			v = &vip{}
-			v.rescan() // sockets may be left from before a restart
+func (m *Machine) configure(ev Configure) {
+	for _, v := range m.vips {
+		if !slices.ContainsFunc(ev.Site.VIPs, func(o VIP) bool { return o.Addr == v.Addr }) {
+			m.stopDrain(v)
 		}
-		v.VIP = setting
+	}
+	m.reportDrains()
+	was := m.byAddr
+	m.marks, m.vips, m.byAddr = ev.Site.marks, nil, map[netip.Addr]*vip{}
+	for _, setting := range ev.Site.VIPs {
+		v, found := was[setting.Addr], ev.Found[setting.Addr]
+		if v == nil {
+			v = &vip{VIP: setting}
+			v.rescan() // sockets may be left from before a restart
+			m.adoptPassages(v, found.ForwardsTo)
+			m.adoptFinish(v, found.KeptFor)
+		}
+		v.VIP, v.ready = setting, found
 		m.vips, m.byAddr[v.Addr] = append(m.vips, v), v
 	}
 	m.updateVIPs()
@@ -170,6 +204,7 @@ func (m *Machine) updateVIPs() {
 			v.rescan()
 			moved = true
 		}
+		m.followStanding(v, standing)
 		if standing.isMaster() && v.closed {
 			v.lost, v.closed = slices.Concat(v.conns[:]...), false
 			v.owed = union(slices.Clone(v.lost), v.owed) // the VIP may leave before this host has won it
@@ -206,7 +241,8 @@ func (m *Machine) publish(always bool) {
 		if e.Role.hasVIP() || e.Lists {
 			e.MAC = v.mac[:]
 		}
-		if e.Role != away || e.Lists || e.Excess > 0 {
+		m.describeDrain(v, &e)
+		if e.Role != away || e.Lists || e.Excess+e.Keeps > 0 {
 			entries = append(entries, e)
 		}
 	}
@@ -222,12 +258,14 @@ func (m *Machine) publish(always bool) {
 func (m *Machine) shutdown() {
 	leaving := Services{}
 	for _, v := range m.vips {
+		m.stopDrain(v)
 		hasSuccessor := m.anyLive(v.Addr, func(r role) bool { return r != away })
 		if !v.byDefault && hasSuccessor && (v.held() || v.lists() && !v.closed) {
 			leaving[v.Addr] = v.VIP
 		}
 		v.standing, v.informed, v.unrivalled = Away, true, false
 	}
+	m.reportDrains()
 	if m.stopped = true; len(m.vips) > 0 {
 		m.publish(false)
 	}

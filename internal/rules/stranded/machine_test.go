@@ -67,8 +67,8 @@ type bench struct {
 func newBench(t *testing.T, seed uint64, site Site) *bench {
 	b := &bench{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), open: map[Conn]bool{}, paths: map[Conn]*path{},
 		d1: &director{Machine: New(1), name: "d1"}, d2: &director{Machine: New(2), name: "d2"}}
-	b.step(b.d1, Configure{site})
-	b.step(b.d2, Configure{site})
+	b.step(b.d1, Configure{Site: site})
+	b.step(b.d2, Configure{Site: site})
 	b.become(b.d1, Serving)
 	b.become(b.d2, Standby)
 	return b
@@ -226,7 +226,7 @@ func TestListOutlastsReboot(t *testing.T) {
 	b.connect(b.d1, testConns(vip4, 0, 3))
 	b.run(time.Second)
 	b.d1 = &director{Machine: New(3), name: "d1"}
-	b.step(b.d1, Configure{testSite})
+	b.step(b.d1, Configure{Site: testSite})
 	b.run(2 * time.Hour)
 	b.become(b.d2, Serving)
 	b.run(time.Minute)

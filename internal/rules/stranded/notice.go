@@ -63,6 +63,16 @@ type entry struct {
 	// HostNumber counts the notice's Hosts from 1. Older releases have none.
 	HostNumber int  `json:"host,omitempty"`
 	Host       Host `json:"-"`
+	// Port is the sender's Readiness.Port. It is missing without drain_connections.
+	Port []byte `json:"port,omitempty"`
+	// Keeps is the number of seconds for which the sender goes on finishing its connections.
+	Keeps int `json:"keeps,omitempty"`
+	// Obstacle says why the sender would not pass packets on.
+	Obstacle Cause `json:"no,omitempty"`
+	// Listens asks for a test frame.
+	Listens bool `json:"test,omitempty"`
+
+	keepsUntil time.Duration // from Keeps
 
 	offered  bool          // its verdict is releaseAll, and the release has its clients
 	spared   bool          // its director is heard as a primary, and the release lacks its clients
@@ -71,7 +81,7 @@ type entry struct {
 	finding
 }
 
-// maxExcess keeps sums of a peer's counts from overflowing.
+// maxExcess keeps sums of a peer's counts, and its seconds, from overflowing.
 const maxExcess = 1 << 24
 
 func encodeNotice(life uint64, vips []entry, b *book) []byte {
@@ -98,6 +108,10 @@ func decodeNotice(data []byte) (n notice, valid bool) {
 	}
 	for k := range n.VIPs {
 		n.VIPs[k].Excess = min(max(n.VIPs[k].Excess, 0), maxExcess)
+		n.VIPs[k].Keeps = min(max(n.VIPs[k].Keeps, 0), maxExcess)
+		if !slices.Contains([]Cause{"", Failed, NotEthernet}, n.VIPs[k].Obstacle) { // the status shows it
+			n.VIPs[k].Obstacle = NoForwarding
+		}
 		if number := n.VIPs[k].HostNumber; number > 0 && number <= len(n.Hosts) {
 			n.VIPs[k].Host = n.Hosts[number-1]
 		}

@@ -64,14 +64,14 @@ func (m *Machine) offerHeard() {
 	}
 }
 
-// spareHeard stops the release of a primary's clients when it is heard again.
+// spareHeard stops the release of the clients of a primary or of a finishing director when it is heard again.
 func (m *Machine) spareHeard(c *listCopy, e *entry, v *vip) {
 	if v == nil {
 		return
 	}
 	word, heard := m.lastWord(c, v)
 	was := e.spared
-	if e.spared = heard && v.staysPrimary(word.Role); e.spared && !was {
+	if e.spared = heard && m.keepsClients(v, word); e.spared && !was {
 		m.withdraw(c, v)
 	}
 }

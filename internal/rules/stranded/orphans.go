@@ -15,7 +15,7 @@ func (m *Machine) adoptOrphans() {
 		for k := range orphan.entries {
 			e := &orphan.entries[k]
 			v, heir := m.byAddr[e.VIP], m.heirOf(orphan, e)
-			if v == nil || heir == nil || v.standing.isMaster() {
+			if v == nil || heir == nil || v.standing.isMaster() || v.isFinishing() {
 				continue
 			}
 			kept := setOf(heir.book.pages[:]...)

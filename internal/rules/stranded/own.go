@@ -24,6 +24,7 @@ type own struct {
 type tenure struct {
 	conns    [sources][]Conn
 	excess   [sources]int
+	open     int           // see countOpen
 	unlisted int           // all that the book lacks
 	outdated [sources]bool // a scan is needed at once
 	// succeeded says that another director has served the VIP since it left, first at succeededAt.
@@ -36,8 +37,24 @@ func (t *tenure) rescan() { t.outdated = [sources]bool{true, true} }
 
 func (t *tenure) lists() bool { return len(t.conns[Sockets])+len(t.conns[Published]) > 0 }
 
+// countOpen leaves out the clients on this host. They stop with it, and its health checks would never end. It
+// also leaves out those on the successor, which cannot reach this host.
+func (v *vip) countOpen() {
+	v.open = v.excess[Sockets] + v.excess[Published]
+	for _, conns := range v.conns {
+		for _, c := range conns {
+			if isRemote(c) && c.Client().Addr() != v.heirHost {
+				v.open++
+			}
+		}
+	}
+}
+
+// isLocal reports whether this host's connections to a VIP work, so that its list follows them.
+func (v *vip) isLocal() bool { return v.held() || v.isFinishing() }
+
 func (m *Machine) readCounters() {
-	if slices.ContainsFunc(m.vips, (*vip).held) {
+	if slices.ContainsFunc(m.vips, (*vip).isLocal) {
 		m.emit(ReadCounters{})
 	}
 }
@@ -53,6 +70,7 @@ func (m *Machine) startScans() {
 	o := &m.own
 	for s := range sources {
 		p := &o.pacers[s]
+		p.news = p.news || slices.ContainsFunc(m.vips, (*vip).isFinishing) // a drain waits for the count
 		urgent := slices.ContainsFunc(m.vips, func(v *vip) bool { return v.outdated[s] })
 		if p.running || !urgent && !(o.counted && p.due(m.now)) {
 			continue
@@ -62,7 +80,7 @@ func (m *Machine) startScans() {
 			if v.outdated[s] {
 				o.last[s] = nil
 			}
-			if v.held() || v.outdated[s] {
+			if v.isLocal() || v.outdated[s] {
 				services[v.Addr], v.outdated[s] = v.VIP, false
 			}
 		}
@@ -92,11 +110,12 @@ func (m *Machine) scanned(ev Scanned) {
 		if _, is := asked[v.Addr]; !is {
 			continue
 		}
-		if v.held() {
+		if v.isLocal() {
 			v.conns[s], v.excess[s] = found[v.Addr], ev.Excess[v.Addr]
 		} else { // a socket that was closed after the VIP had left could not tell its client
 			v.conns[s], v.excess[s] = union(found[v.Addr], v.conns[s]), max(v.excess[s], ev.Excess[v.Addr])
 		}
+		v.countOpen()
 	}
 	m.bind()
 }
@@ -167,7 +186,7 @@ func (m *Machine) yield() {
 			v.succeeded, v.closed = false, false
 			continue
 		}
-		if !v.lists() || m.scanning(v) || v.staysPrimary(v.role()) {
+		if !v.lists() || m.scanning(v) || v.staysPrimary(v.role()) || v.isFinishing() {
 			continue
 		}
 		served := m.anyLive(v.Addr, func(r role) bool { return r == serves })

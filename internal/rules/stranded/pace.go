@@ -33,7 +33,8 @@ type pacer struct {
 	began, cost       time.Duration // of the last scan
 	before            Counters      // of the last scan
 	news              bool          // since the last scan
-	complete          bool          // the last scan has not failed
+	failed            bool          // the last scan
+	complete          bool          // the last scan has listed all connections
 }
 
 // count looks for signs of new clients. Health checks of local services must not count. They are accepted and dialled
@@ -61,5 +62,6 @@ func (p *pacer) start(now time.Duration, c Counters) {
 
 func (p *pacer) finish(ev Scanned) {
 	p.running, p.cost, p.complete = false, ev.Cost, !ev.Failed && len(ev.Excess) == 0
+	p.failed = ev.Failed
 	p.finished++
 }

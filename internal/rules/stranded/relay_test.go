@@ -14,7 +14,7 @@ func afterRestart(t *testing.T, name string, seed uint64) *segment {
 	keeper.hearOwner(serves, ownerHost)
 	keeper.run(time.Hour)
 	keeper.sent, fresh.sent, fresh.Machine = nil, nil, New(4)
-	fresh.step(Configure{primarySite})
+	fresh.step(Configure{Site: primarySite})
 	pass := func(from, to *segment, member string) {
 		for _, p := range from.sent {
 			if strings.HasPrefix(p.Topic, topicRelay) && fresh.now > relayFor+5*time.Second {

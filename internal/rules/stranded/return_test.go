@@ -29,7 +29,7 @@ func TestVisitsOfStalePrimary(t *testing.T) {
 			move(b.d2, b.d1)
 			if b.rnd.IntN(2) == 0 {
 				b.d1.Machine = New(10 + life)
-				b.step(b.d1, Configure{primarySite})
+				b.step(b.d1, Configure{Site: primarySite})
 				pause()
 				b.become(b.d1, Standby)
 			}
@@ -85,7 +85,7 @@ func TestRestartedOwnerReleasesLostClients(t *testing.T) {
 			b.connect(b.d1, conns)
 			b.run(time.Second)
 			b.d1 = &director{Machine: New(3), name: "d1", sockets: slices.Clone(conns[:kept])}
-			b.step(b.d1, Configure{site})
+			b.step(b.d1, Configure{Site: site})
 			b.run(time.Duration(len(conns)-kept) * time.Minute)
 			b.become(b.d1, Serving)
 			b.run(3 * time.Second)

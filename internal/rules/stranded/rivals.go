@@ -32,7 +32,7 @@ type presence uint8
 const (
 	unasked   presence = iota
 	absent             // it has not answered
-	maybeUp            // it was a primary, and its host is not known to be down; see spareFor
+	maybeUp            // it keepsClients, and its host is not known to be down; see spareFor
 	claimsVIP          // it answers for the VIP
 )
 
@@ -50,15 +50,21 @@ const (
 // stale, and the election does not know which. So the VIP may soon return to a director that has lost it.
 func (v *vip) staysPrimary(r role) bool { return v.byDefault && r != away }
 
-// lastWord returns what the director of a copy has last said about a VIP, and whether that is its present
-// word. Its latest life speaks for the earlier ones, because a restart ends no connection.
-func (m *Machine) lastWord(of *listCopy, v *vip) (word entry, heard bool) {
+// latestOf returns the copy of the life of a director that was heard last.
+func (m *Machine) latestOf(of *listCopy) *listCopy {
 	latest := of
 	for _, c := range m.copies {
 		if c.member == of.member && c.heard > latest.heard {
 			latest = c
 		}
 	}
+	return latest
+}
+
+// lastWord returns what the director of a copy has last said about a VIP, and whether that is its present
+// word. Its latest life speaks for the earlier ones, because a restart ends no connection.
+func (m *Machine) lastWord(of *listCopy, v *vip) (word entry, heard bool) {
+	latest := m.latestOf(of)
 	if e := latest.entry(v.Addr); e != nil {
 		word = *e
 	}
@@ -69,7 +75,7 @@ func (m *Machine) lastWord(of *listCopy, v *vip) (word entry, heard bool) {
 func (m *Machine) verdictOn(c *listCopy, e *entry, v *vip) verdict {
 	word, heard := m.lastWord(c, v)
 	switch {
-	case !v.unrivalled, heard && v.staysPrimary(word.Role):
+	case !v.unrivalled, heard && m.keepsClients(v, word):
 		return spare
 	case heard:
 		return releaseAll
@@ -103,7 +109,7 @@ func (m *Machine) presenceOf(c *listCopy, e *entry, v *vip, ev Sought) presence 
 	switch {
 	case forVIP:
 		return claimsVIP
-	case heard || !v.staysPrimary(word.Role):
+	case heard || !m.keepsClients(v, word):
 		return absent
 	case forHost || !word.Host.Addr.IsValid(): // older releases do not name their host
 		return maybeUp
@@ -126,7 +132,7 @@ func (m *Machine) entriesOf(v *vip) iter.Seq2[*listCopy, *entry] {
 	}
 }
 
-func (v *vip) isServing() bool { return v.standing == Serving && v.present }
+func (v *vip) isServing() bool { return v.standing.hasArrived() && v.present }
 
 // judgeRivals brings all decisions up to date.
 func (m *Machine) judgeRivals() {

@@ -3,6 +3,7 @@ package stranded
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"quorate/config"
 )
@@ -10,11 +11,15 @@ import (
 // MaxVIPs keeps a notice within the size of one message.
 const MaxVIPs = 256
 
+// MaxDrained is the number of those to which drain_connections applies. Each has longer entries, and during a
+// drain its own rules.
+const MaxDrained = 64
+
 // Site is what a configuration says about releasing clients.
 type Site struct {
 	VIPs []VIP
-	// Omitted counts the VIPs beyond MaxVIPs.
-	Omitted int
+	// Omitted counts the VIPs beyond MaxVIPs, and Undrained those beyond MaxDrained.
+	Omitted, Undrained int
 	// marks says that LVS chooses connections by firewall mark, so that any port may belong to it.
 	marks bool
 }
@@ -25,20 +30,28 @@ type VIP struct {
 	Instance string
 	// Interface is that of the instance.
 	Interface string
+	// DrainTime is that of drain_connections, or 0.
+	DrainTime time.Duration
+	// Link is the interface on the VIP's segment: with use_vmac, the parent.
+	Link string
 	// byDefault says that no line asks for the release. It then needs proof that the former owner is no primary.
 	byDefault bool
 	balanced  []uint16 // the TCP ports of LVS; 0 stands for all
 }
 
-// SiteOf returns the VIPs of the instances with release_clients. A link-local VIP is left out, because its clients'
-// addresses do not say which link they are on.
+// SiteOf returns the VIPs of the instances with release_clients, which drain_connections implies. A link-local VIP is
+// left out, because its clients' addresses do not say which link they are on.
 func SiteOf(c *config.Config) (s Site) {
-	if len(c.Cluster.ReleaseClients) == 0 && len(c.Primaries()) == 0 {
+	if len(c.Cluster.ReleaseClients)+len(c.Cluster.DrainConnections) == 0 && len(c.Primaries()) == 0 {
 		return s
 	}
 	following, seen := primaryFollowers(c), map[netip.Addr]bool{}
 	for _, in := range c.Instances {
-		if !c.Cluster.ReleasesClients(in.Name, following[in.Name]) {
+		drainTime := c.Cluster.DrainTime(in.Name)
+		if following[in.Name] {
+			drainTime = 0
+		}
+		if drainTime == 0 && !c.Cluster.ReleasesClients(in.Name, following[in.Name]) {
 			continue
 		}
 		for _, v := range in.Addresses() {
@@ -48,14 +61,26 @@ func SiteOf(c *config.Config) (s Site) {
 			case len(s.VIPs) == MaxVIPs:
 				s.Omitted++
 			default:
-				byDefault := !c.Cluster.ReleasesClients(in.Name, false)
-				s.VIPs = append(s.VIPs, VIP{a, in.Name, in.Interface.V, byDefault, balancedPorts(c, a)})
+				byDefault := drainTime == 0 && !c.Cluster.ReleasesClients(in.Name, false)
+				s.add(VIP{a, in.Name, in.Interface.V, drainTime, in.DevOf(v), byDefault, balancedPorts(c, a)})
 			}
 			seen[a] = true
 		}
 	}
 	s.marks = usesMarks(c)
 	return s
+}
+
+func (s *Site) add(v VIP) {
+	if v.DrainTime > 0 && len(s.Drained()) == MaxDrained {
+		v.DrainTime, s.Undrained = 0, s.Undrained+1
+	}
+	s.VIPs = append(s.VIPs, v)
+}
+
+// Drained returns the VIPs with drain_connections.
+func (s Site) Drained() []VIP {
+	return slices.DeleteFunc(slices.Clone(s.VIPs), func(v VIP) bool { return v.DrainTime == 0 })
 }
 
 // Addrs returns the addresses of the VIPs.

@@ -60,6 +60,7 @@ const (
 	NoForwarding Cause = "no-forwarding" // the other director cannot set up its nftables rules
 	NotSilent    Cause = "not-silent"    // this host would go on answering ARP for the VIP
 	NotKept      Cause = "not-kept"      // this host cannot keep the VIP, or has no route from it
+	Unlisted     Cause = "unlisted"      // this host cannot list its connections
 	Unconfigured Cause = "unconfigured"  // the other director does not run drain_connections for the VIP
 )
 
@@ -91,6 +92,8 @@ func (c Cause) Explain(former, successor string) string {
 		return former + " would go on answering ARP for the VIP; see clusterctl status"
 	case NotKept:
 		return former + " cannot reach the clients without the VIP's addresses and routes; see its log"
+	case Unlisted:
+		return former + " cannot list its connections; see clusterctl status"
 	case Unconfigured:
 		return successor + " does not apply drain_connections to the VIP"
 	}

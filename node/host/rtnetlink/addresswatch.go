@@ -12,6 +12,7 @@ import (
 
 	"quorate/internal/base/pulse"
 	"quorate/node"
+	"quorate/node/host/internal/keptaddr"
 )
 
 // How often the addresses are read without a notification, and without a subscription to them.
@@ -89,7 +90,8 @@ func follow[T any](ctx context.Context, subscribe func(changed chan T, done chan
 	}
 }
 
-// Networks are the interfaces of this host, each with the networks of its addresses.
+// Networks are the interfaces of this host, each with the networks of its addresses. It leaves out the VIPs that
+// are only kept for their old connections.
 func Networks() (map[string][]netip.Prefix, error) {
 	ifs, err := net.Interfaces()
 	if err != nil {
@@ -106,6 +108,9 @@ func Networks() (map[string][]netip.Prefix, error) {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
 				out[i.Name] = append(out[i.Name], p)
 			}
+		}
+		if i.Flags&net.FlagLoopback != 0 {
+			out[i.Name] = keptaddr.Without(out[i.Name])
 		}
 	}
 	return out, nil

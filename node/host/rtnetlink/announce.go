@@ -51,10 +51,20 @@ func (q *Installer) Announce(p Location) {
 
 // DelayAnnouncements makes the next announcements wait until ready is closed, but no longer than limit.
 func (q *Installer) DelayAnnouncements(ready <-chan struct{}, limit time.Duration) {
-	end := time.Now().Add(limit)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.beforeARP = func() {
+	q.beforeARP = awaiting(ready, limit)
+}
+
+// DelayChanges makes the operations that are queued from now on wait until ready is closed, but no longer
+// than limit.
+func (q *Installer) DelayChanges(ready <-chan struct{}, limit time.Duration) {
+	q.AfterQueued(awaiting(ready, limit))
+}
+
+func awaiting(ready <-chan struct{}, limit time.Duration) func() {
+	end := time.Now().Add(limit)
+	return func() {
 		select {
 		case <-ready:
 		case <-time.After(time.Until(end)):

@@ -36,8 +36,8 @@ func (s Setting) Set() error {
 // linkAttributes are the sysctls of an interface that netlink can set, with their attribute numbers
 // (IPV4_DEVCONF_* and IFLA_INET6_*). Netlink also works in a container whose /proc/sys is read-only.
 var linkAttributes = map[string]int{
-	"ipv4/rp_filter": 8, "ipv4/arp_filter": 13, "ipv4/arp_ignore": 19, "ipv4/promote_secondaries": 20,
-	"ipv4/accept_local": 23, "ipv6/addr_gen_mode": unix.IFLA_INET6_ADDR_GEN_MODE,
+	"ipv4/rp_filter": 8, "ipv4/arp_filter": 13, "ipv4/arp_announce": 18, "ipv4/arp_ignore": 19,
+	"ipv4/promote_secondaries": 20, "ipv4/accept_local": 23, "ipv6/addr_gen_mode": unix.IFLA_INET6_ADDR_GEN_MODE,
 }
 
 // write uses netlink only if the file is refused, because the kernel then announces a change of the link to

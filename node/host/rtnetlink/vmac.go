@@ -268,6 +268,11 @@ func VMACSettings(v node.VMAC) []Setting {
 	if all, _ := os.ReadFile("/proc/sys/net/ipv4/conf/all/rp_filter"); strings.TrimSpace(string(all)) == "1" {
 		list[4].Value = "2" // the greater of the two holds: loose rather than strict
 	}
+	// With any rp_filter, an interface without an address takes no packets. A former owner that keeps the VIP
+	// would otherwise reset the new owner's clients whenever a switch floods their frames.
+	if v.Drains {
+		list[4].Value, list = "2", append(list, Setting{own("ipv4", "arp_announce"), "2"})
+	}
 	list = append(list, Setting{own("ipv6", "addr_gen_mode"), "1"}) // no address of its own
 	if v.IPv6 {
 		return append(list, Setting{own("ipv6", "accept_ra"), "0"}, Setting{own("ipv6", "disable_ipv6"), "0"})

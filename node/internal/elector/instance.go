@@ -409,6 +409,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		i.grantDeadline(e)
 		if !i.start.adopting && len(i.host.state.Held()) == 0 {
 			i.suppressResets(e, event.SuppressResets{For: quietAfterTakeover})
+			i.expectFinisher(e)
 		}
 		i.acquire(e)
 		e.fence.changed = true

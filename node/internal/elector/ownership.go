@@ -26,6 +26,7 @@ type ownership struct {
 	failing     []string        // see vrrp.Evaluation
 	blocked     bool            // see event.Mute
 	facts       event.Facts     // of the last transition
+	relieved    bool            // see Detail
 	boost       boost
 	lease       lease
 

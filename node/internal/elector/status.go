@@ -31,6 +31,9 @@ type Detail struct {
 	MasterInterval time.Duration    // of the owner
 	Changed        time.Duration    // instant of the last transition
 	Faults         []vrrp.FaultCause
+	// Relieved says that its last transition has made it a BACKUP while it was a healthy MASTER. Rescues says
+	// that it has taken over from an owner that failed clients or could not be reached.
+	Relieved, Rescues bool
 }
 
 // Details lists all instances, in file order.
@@ -40,7 +43,7 @@ func (e *Elector) Details() []Detail {
 		d := Detail{Config: i.cfg, Status: i.status(e), Counters: i.m.Counters(),
 			Held: addresses(i.host.state.Wanted()), MasterDown: i.m.MasterDownInterval(),
 			MasterPriority: i.m.MasterPriority(), MasterInterval: i.m.MasterInterval(),
-			Changed: i.last.at, Faults: i.faults}
+			Changed: i.last.at, Faults: i.faults, Relieved: i.own.relieved, Rescues: i.rescues()}
 		d.VMAC = i.names.own
 		for _, v := range i.all {
 			dev := i.dev(v)

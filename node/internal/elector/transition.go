@@ -18,6 +18,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 		i.endTenure(e.now)
 		i.reportYield(e, t)
 	}
+	i.own.relieved = i.isRelieved(e, t)
 	i.updateBoost(e, t)
 	i.rival = rival{}
 	i.last.at, i.last.reason, i.last.detail = e.now, t.Reason.String(), t.Detail

@@ -140,6 +140,9 @@ func nameVMACs(c *config.Config, existing []event.VMAC) (names map[*config.Insta
 		}
 		names[i] = n
 	}
+	for k := range list {
+		list[k].Drains = len(c.Cluster.DrainConnections) > 0
+	}
 	return names, list
 }
 

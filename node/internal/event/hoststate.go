@@ -34,6 +34,9 @@ type SuppressResets struct {
 	For  time.Duration
 	// DelaysARP says that it should be in effect before the next SendARP. A takeover does not wait for it.
 	DelaysARP bool
+	// Drains says that it should be in effect before the next Change, and should cover the resets of
+	// published ports too. The connections are those that another director is about to finish.
+	Drains bool
 }
 
 func (SuppressResets) action() {}

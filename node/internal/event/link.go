@@ -51,6 +51,8 @@ type VMAC struct {
 	Instance string
 	IPVLAN   string       // the mode of an ipvlan, which has its parent's MAC address; empty for a macvlan
 	Addr     netip.Prefix // a permanent address, if valid
+	// Drains says that the host may keep a VIP on lo for drain_connections.
+	Drains bool `json:",omitempty"`
 }
 
 // VMACs lists all virtual interfaces that the host is to have, in a fixed order. The driver keeps those

@@ -21,6 +21,7 @@ func (w *worker) configureRelease(c *config.Config) {
 				_ = w.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindState, Worker: w.cfg.Name,
 					Topic: a.Topic, Data: a.Data})
 			},
+			Changed:   func() { w.loop.Do(w.loop.StatusChanged) },
 			Event:     func(e node.Entry) { w.loop.Do(func() { w.report.Event(e) }) },
 			Condition: func(key string, c node.Condition) { w.loop.Do(func() { w.report.SetCondition(key, c) }) }}))
 	}

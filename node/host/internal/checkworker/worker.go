@@ -182,7 +182,7 @@ func (w *worker) Configure(c *config.Config) {
 // Status returns the worker's part of the status.
 func (w *worker) Status() (st supervisor.Status) {
 	st.Services, st.Counts = w.machine.Status(w.vips.here.has)
-	st.Probes = w.path.machine.Probes()
+	st.Probes, st.Drains = w.path.machine.Probes(), w.releaser.Load().Drains()
 	if st.BGP = w.machine.Routing(); st.BGP != nil {
 		st.BGP.Sessions = w.bgp.sessions.List() // includes neighbors that the bgp worker has not reported yet
 	}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -27,6 +28,7 @@ type Host struct {
 	Busy      func() // see procs.Governor
 	Publish   func(stranded.Publish)
 	Event     func(node.Entry)
+	Changed   func()                             // the result of Drains has changed
 	Condition func(key string, c node.Condition) // see report.Reporter.SetCondition
 }
 
@@ -43,12 +45,19 @@ type Releaser struct {
 	closing    sync.WaitGroup
 	remarks    remarks
 
+	drains       atomic.Pointer[[]stranded.Drain]
+	kernel       kernelTest
+	hasInspected atomic.Bool
+
 	// The rest belongs to the goroutine.
 	machine *stranded.Machine
 	settings
 	unwatch context.CancelFunc
 	wire    wire
 	links   map[netip.Addr]netlink.Link // of the VIPs that are present
+
+	unlisten   context.CancelFunc
+	lastChange chan struct{} // see inOrder
 }
 
 type settings struct {
@@ -74,7 +83,7 @@ func (w watched) current() stranded.Event {
 
 // Start returns a Releaser that runs until ctx ends.
 func Start(ctx context.Context, h Host) *Releaser {
-	r := &Releaser{host: h, ctx: ctx, machine: stranded.New(rand.Uint64()), unwatch: func() {},
+	r := &Releaser{host: h, ctx: ctx, machine: stranded.New(rand.Uint64()), unwatch: func() {}, unlisten: func() {},
 		inbox: make(chan stranded.Event, inboxSize), configured: make(chan settings, 1),
 		stopping: make(chan struct{}), ended: make(chan struct{}), remarks: remarks{set: h.Condition}}
 	go r.run()
@@ -138,6 +147,7 @@ func (r *Releaser) Wait() {
 func (r *Releaser) post(ev stranded.Event) {
 	select {
 	case r.inbox <- ev:
+	case <-r.stopping:
 	case <-r.ctx.Done():
 	}
 }
@@ -158,7 +168,7 @@ func (r *Releaser) run() {
 			return
 		case s := <-r.configured:
 			r.configure(s)
-			ev = stranded.Configure{Site: s.site}
+			ev = stranded.Configure{Site: s.site, Found: r.adopt(r.inspect(s.site.Drained()))}
 		case ev = <-r.inbox:
 			if w, is := ev.(watched); is {
 				ev = w.current()
@@ -169,6 +179,7 @@ func (r *Releaser) run() {
 			r.step(answers)
 		}
 		r.step(ev)
+		r.shareDrains()
 		timer.Stop()
 		if at, wanted := r.machine.Deadline(); wanted || r.wire.isOpen() {
 			timer.Reset(r.wire.nextRead(at - clock.Instant()))
@@ -180,7 +191,8 @@ func (r *Releaser) configure(s settings) {
 	addrs := s.site.Addrs()
 	same := slices.Equal(addrs, r.site.Addrs())
 	r.settings = s
-	r.remarks.omitted(s.site.Omitted)
+	r.remarks.omitted(s.site)
+	r.hasInspected.Store(false)
 	if same {
 		return
 	}
@@ -237,5 +249,7 @@ func (r *Releaser) act(a stranded.Action) {
 		r.closing.Go(func() { r.close(a.Services, &targets) })
 	case stranded.Report:
 		r.host.Event(a.Entry())
+	default:
+		r.actForDrain(a, &targets)
 	}
 }

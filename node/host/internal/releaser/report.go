@@ -2,7 +2,10 @@ package releaser
 
 import (
 	"fmt"
+	"strings"
 	"sync"
+
+	"al.essio.dev/pkg/shellescape"
 
 	"quorate/internal/base/fdlimit"
 	"quorate/internal/rules/stranded"
@@ -21,7 +24,18 @@ var (
 		"use a kernel with CONFIG_INET_DIAG_DESTROY, or turn on TCP keepalive in the service"}
 	sending = task{"resets for release_clients", "this director cannot release clients",
 		"let clusterd have the capability CAP_NET_RAW"}
+	probing = task{"kernel for drain_connections", "this director cannot pass packets on to a former owner",
+		"load the kernel module: modprobe nft_dup_netdev"}
+	forwarding = task{"rules for drain_connections", "this director could not pass packets on to a former owner",
+		"see clusterctl doctor, and the log of the checker worker"}
+	listening = task{"path test for drain_connections", "this director cannot test the paths from the others",
+		"let clusterd have the capability CAP_NET_RAW"}
+	unkeeping = task{"kept address for drain_connections", "this director still has a VIP on lo",
+		"wait: the kernel removes it when the time of drain_connections is up"}
 )
+
+// keyword returns the line that a task belongs to.
+func (t task) keyword() string { return t.key[strings.LastIndex(t.key, " ")+1:] }
 
 const omittedKey = "number of VIPs with release_clients"
 
@@ -51,19 +65,34 @@ func (r *remarks) failed(t task, err error) {
 		r.tell(t.key, "", "")
 		return
 	}
-	r.tell(t.key, fmt.Sprintf("release_clients: %s: %v", t.effect, err), fdlimit.Remedy(err, t.remedy))
+	r.tell(t.key, fmt.Sprintf("%s: %s: %v", t.keyword(), t.effect, err), fdlimit.Remedy(err, t.remedy))
 }
 
-func (r *remarks) omitted(n int) {
+func (r *remarks) omitted(s stranded.Site) {
 	text := ""
-	if n > 0 {
+	if n := s.Omitted; n > 0 {
 		text = fmt.Sprintf("release_clients applies only to the first %d VIPs, and not to %d more", stranded.MaxVIPs, n)
 	}
 	r.tell(omittedKey, text, `add "release_clients off INSTANCE" to the cluster block for the instances that do not need it`)
+	if text = ""; s.Undrained > 0 {
+		text = fmt.Sprintf("drain_connections applies only to the first %d VIPs, and not to %d more",
+			stranded.MaxDrained, s.Undrained)
+	}
+	r.tell("number of VIPs with drain_connections", text, "name only the instances that need it on that line")
+}
+
+// unsilent takes the result of keptaddr.Missing.
+func (r *remarks) unsilent(settings []string) {
+	text := ""
+	if len(settings) > 0 {
+		text = "drain_connections: this director cannot finish connections, because it would go on using the VIP in ARP"
+	}
+	r.tell("ARP settings for drain_connections", text,
+		"run on that director, and add to /etc/sysctl.d: sysctl -w "+shellescape.QuoteCommand(settings))
 }
 
 func (r *remarks) clear() {
-	for _, t := range []task{listingSockets, listingPublished, closing, sending} {
+	for _, t := range []task{listingSockets, listingPublished, closing, sending, probing, forwarding, listening} {
 		r.failed(t, nil)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"quorate/internal/rules/stranded"
+	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/rtnetlink"
 )
 
@@ -16,7 +17,9 @@ func linksOf(vips []netip.Addr) map[netip.Addr]netlink.Link {
 	addrs, _ := netlink.AddrList(nil, netlink.FAMILY_ALL) // an interrupted dump has most entries
 	for _, entry := range addrs {
 		a, _ := netip.AddrFromSlice(entry.IP)
-		if a = a.Unmap(); !slices.Contains(vips, a) || links[a] != nil && macOf(links[a]) != (stranded.MAC{}) {
+		a = a.Unmap()
+		hasBetter := links[a] != nil && macOf(links[a]) != (stranded.MAC{})
+		if !slices.Contains(vips, a) || hasBetter || keptaddr.Is(entry) {
 			continue
 		}
 		if link, err := netlink.LinkByIndex(entry.LinkIndex); err == nil {

@@ -33,6 +33,8 @@ type tenancy struct {
 	since    time.Duration
 	subjects []string // of its notify scripts
 	arrived  bool     // later announcements and scripts do not count
+
+	relieved, rescues bool // see node.Detail
 }
 
 func (w *worker) configureStandings(c *config.Config) {
@@ -51,10 +53,18 @@ func (w *worker) configureStandings(c *config.Config) {
 
 // releaseWithoutCluster returns the remark for a standalone director, or none.
 func releaseWithoutCluster(c *config.Config) node.Condition {
-	if !slices.ContainsFunc(c.Instances, func(i *config.Instance) bool { return c.Cluster.ReleasesClients(i.Name, false) }) {
+	keyword := ""
+	for _, i := range c.Instances {
+		if c.Cluster.DrainTime(i.Name) > 0 {
+			keyword = "drain_connections"
+		} else if c.Cluster.ReleasesClients(i.Name, false) && keyword == "" {
+			keyword = "release_clients"
+		}
+	}
+	if keyword == "" {
 		return node.Condition{}
 	}
-	return node.Condition{Remark: true, Text: "release_clients has no effect, because this director is in no cluster",
+	return node.Condition{Remark: true, Text: keyword + " has no effect, because this director is in no cluster",
 		Todo: "delete the line, or make the directors a cluster: clusterctl init --help"}
 }
 
@@ -66,6 +76,7 @@ func (w *worker) readStandings() {
 	for _, d := range w.machine.Details() {
 		t := &tenancy{state: states[d.Status.State], since: d.Changed, subjects: []string{
 			node.Notify{Kind: "INSTANCE", Name: d.Config.Name}.Subject(), node.Notify{Kind: "GROUP", Name: d.Group}.Subject()}}
+		t.relieved, t.rescues = d.Relieved, d.Rescues
 		if was := s.instances[d.Config.Name]; was != nil && was.since == t.since {
 			t.arrived = was.arrived
 		}
@@ -83,7 +94,8 @@ func (w *worker) tellStandings() {
 			continue
 		}
 		unfinished := !t.arrived && (w.install.Unannounced(v.Addr) || w.notifies(t))
-		all[v.Addr] = stranded.StandingOf(t.state, clock.Instant()-t.since, unfinished)
+		all[v.Addr] = stranded.StandingOf(t.state, clock.Instant()-t.since, unfinished).
+			After(v, t.relieved, t.rescues)
 		if all[v.Addr] == stranded.Arriving {
 			arriving[t] = true
 		}

@@ -20,6 +20,7 @@ import (
 	"quorate/node/host/internal/advert"
 	"quorate/node/host/internal/checkpoint"
 	"quorate/node/host/internal/fencing"
+	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/neigh"
 	"quorate/node/host/internal/neighbour"
@@ -75,7 +76,8 @@ type worker struct {
 	sysctls    sysctls
 	fence      *fencing.Fencer
 	resets     *resets.Suppressor
-	checkpoint *checkpoint.VIPs // nil without a run directory
+	heldResets *resets.Suppressor // for drain_connections
+	checkpoint *checkpoint.VIPs   // nil without a run directory
 	sync       *syncdaemon.Manager
 	usesVRRP   bool // this daemon has or had instances
 
@@ -109,6 +111,7 @@ func newWorker(cfg Config) *worker {
 		index: func(name string) int { return w.iface(name).state.Index }}
 	w.vips.Store(&map[netip.Addr]bool{})
 	w.resets = resets.New(resets.Rules{Set: kernel.SetArrived, Remove: kernel.RemoveArrived})
+	w.heldResets = resets.New(resets.Rules{Set: nft.HoldResets, Remove: nft.RemoveHold})
 	w.sync = syncdaemon.New(syncdaemon.Config{Log: cfg.Log, Open: cfg.OpenIPVS, Do: w.loop.Do,
 		Done: func(r syncdaemon.Result) { w.report.SetError("lvs_sync_daemon", r.Err) }})
 	return w
@@ -242,7 +245,7 @@ func (w *worker) syncSuspended(step func(node.Event)) {
 
 // Start opens the worker's resources and starts its goroutines.
 func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
-	wg.Go(func() { w.runResets(bg) })
+	w.runResets(bg, wg)
 	var save func([]node.Held) error
 	if w.checkpoint != nil {
 		save = w.checkpoint.Save
@@ -349,6 +352,11 @@ func (w *worker) Stopped() {
 	w.report.SetError("lvs_sync_daemon", w.sync.Close())
 	for _, err := range <-left {
 		w.report.SetError(err.Error(), err)
+	}
+	if len(restore) > 0 { // the host would answer ARP for a kept VIP again
+		for _, v := range w.standings.site.Drained() {
+			w.report.SetError("kept address "+v.Addr.String(), keptaddr.Remove(v.Addr))
+		}
 	}
 	w.restoreSysctls(restore)
 	w.fence.Close()

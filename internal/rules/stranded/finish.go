@@ -1,0 +1,212 @@
+package stranded
+
+import (
+	"net/netip"
+	"time"
+)
+
+// With drain_connections, a healthy owner that loses a VIP keeps it as a silent local address, and finishes its
+// connections. Its notice says for how long. The new owner passes their packets on (forward.go), and releases no client
+// of that list meanwhile. The former owner alone decides when this ends.
+
+const (
+	// successorWait is how long a former owner waits to hear of a member with the VIP. It is longer than an
+	// election, and than the streams of a director that has just booted need.
+	successorWait = 10 * time.Second
+	// arpSettles is how long after the successor's announcement a router may still send new clients here.
+	arpSettles = 500 * time.Millisecond
+	// KeepMargin is how long after a deadline the kernel ends the drain by itself, in case clusterd is dead.
+	KeepMargin = 5 * time.Second
+)
+
+// Keep makes a VIP local without answering for it on the wire. It is repeated at each beat. NotKeeping answers
+// if it fails.
+type Keep struct {
+	VIP VIP
+	For time.Duration
+	// Clients are a few addresses to which the host must have a route.
+	Clients []netip.Addr
+	// Virtual is the VIP's virtual MAC address, if it has one. The frames for that now belong to the new owner.
+	Virtual MAC
+}
+
+// NotKeeping says that a Keep has failed.
+type NotKeeping struct {
+	VIP   netip.Addr
+	Cause Cause
+}
+
+// Unkeep ends a Keep. With Closes, it first resets the connections, as Close does.
+type Unkeep struct {
+	VIP    VIP
+	Closes bool
+}
+
+// Progress reports the start of a drain, or with a Cause its end.
+type Progress struct {
+	Instance string
+	For      time.Duration
+	Outcome
+}
+
+func (Keep) action()      {}
+func (Unkeep) action()    {}
+func (Progress) action()  {}
+func (NotKeeping) event() {}
+
+// finish is a former owner's state for one VIP.
+type finish struct {
+	keepsUntil time.Duration // 0 unless it is finishing
+	leftAt     time.Duration
+	hasHeir    bool          // a member has been heard with the VIP
+	heirHost   netip.Addr    // of that member
+	servedAt   time.Duration // when that one had announced the VIP, or 0
+	last       *Outcome
+}
+
+func (f *finish) isFinishing() bool { return f.keepsUntil > 0 }
+
+// followStanding begins a drain when a VIP's instance is no longer MASTER, and ends it when it is again.
+func (m *Machine) followStanding(v *vip, standing Standing) {
+	hasLeft := v.standing.isMaster() && !standing.isMaster()
+	switch {
+	case standing.isMaster() && v.isFinishing():
+		m.endFinish(v, Outcome{Cause: Returned})
+	case !hasLeft || v.DrainTime == 0:
+	case standing != Relieved:
+		v.last = &Outcome{Cause: Failed, Connections: v.open}
+	case v.ready.CannotKeep != "":
+		v.last = &Outcome{Cause: v.ready.CannotKeep, Connections: v.open}
+		m.drains.begin(v.Instance, false)
+	default:
+		v.finish = finish{keepsUntil: m.now + v.DrainTime, leftAt: m.now}
+		m.drains.begin(v.Instance, false)
+		m.retest(v)
+		m.keep(v)
+	}
+}
+
+// adoptFinish continues the drain of a previous worker.
+func (m *Machine) adoptFinish(v *vip, left time.Duration) {
+	if left > 0 {
+		v.finish = finish{keepsUntil: m.now + left, leftAt: m.now}
+		m.drains.begin(v.Instance, true)
+	}
+}
+
+// stopDrain ends both parts that this host may have in the drain of a VIP.
+func (m *Machine) stopDrain(v *vip) {
+	if v.isFinishing() {
+		m.endFinish(v, Outcome{Cause: Stopped})
+	}
+	m.unforward(v)
+}
+
+// keep names a few clients, because a route may have left with the VIP.
+func (m *Machine) keep(v *vip) {
+	const sample = 8
+	a := Keep{VIP: v.VIP, For: v.keepsUntil - m.now}
+	if v.mac != v.ready.Port {
+		a.Virtual = v.mac
+	}
+	for _, conns := range v.conns {
+		for _, c := range conns[:min(len(conns), sample)] {
+			if isRemote(c) {
+				a.Clients = append(a.Clients, c.Client().Addr())
+			}
+		}
+	}
+	m.emit(a)
+}
+
+// advanceFinish ends the drains that are over, and renews the others at each beat.
+func (m *Machine) advanceFinish(isBeat bool) {
+	for _, v := range m.vips {
+		if !v.isFinishing() {
+			continue
+		}
+		heir := m.followHeir(v)
+		if outcome := m.outcomeOf(v, heir); outcome.Cause != "" {
+			m.endFinish(v, outcome)
+		} else if isBeat {
+			m.keep(v)
+		}
+	}
+	m.reportDrains()
+}
+
+// followHeir returns the copy of a director that is heard with the VIP, or nil.
+func (m *Machine) followHeir(v *vip) (heir *listCopy) {
+	for c, e := range m.entriesOf(v) {
+		if !c.live(m.now) || !e.Role.hasVIP() {
+			continue
+		}
+		heir, v.hasHeir = c, true
+		if e.Host.Addr != v.heirHost {
+			v.heirHost = e.Host.Addr
+			v.countOpen()
+		}
+		if e.Role == serves && v.servedAt == 0 {
+			v.servedAt = m.now
+			v.rescan() // for the clients that arrived until its announcement
+		}
+	}
+	return heir
+}
+
+// outcomeOf returns why a drain ends now, or the zero value. A successor that has fallen silent ends
+// nothing: its kernel goes on passing packets while its clusterd is upgraded.
+func (m *Machine) outcomeOf(v *vip, heir *listCopy) Outcome {
+	var obstacle Cause
+	if heir != nil {
+		obstacle = m.obstacleFrom(heir, v)
+	}
+	switch {
+	case v.DrainTime == 0:
+		return Outcome{Cause: Stopped}
+	case m.now >= v.keepsUntil:
+		return Outcome{Cause: Deadline}
+	case m.own.pacers[Sockets].failed:
+		return Outcome{Cause: Unlisted}
+	case m.hasFinished(v):
+		return Outcome{Cause: Finished}
+	case obstacle != "" && obstacle != Untested:
+		return Outcome{Cause: obstacle, Node: heir.member}
+	case !v.hasHeir && m.now-v.leftAt >= successorWait:
+		return Outcome{Cause: NoSuccessor}
+	}
+	return Outcome{}
+}
+
+// hasFinished reports whether scans have found no connection since new clients stopped arriving.
+func (m *Machine) hasFinished(v *vip) bool {
+	began := min(m.own.pacers[Sockets].began, m.own.pacers[Published].began)
+	quietFrom := v.leftAt + successorWait // the successor's notify script may run for long
+	if v.servedAt > 0 {
+		quietFrom = min(quietFrom, v.servedAt+arpSettles)
+	}
+	return v.open == 0 && began >= quietFrom && !m.scanning(v)
+}
+
+// endFinish closes the connections, unless they may go on because the VIP returns.
+func (m *Machine) endFinish(v *vip, o Outcome) {
+	o.Connections = v.open
+	closes := o.Cause != Returned && (v.hasHeir || o.Cause == Deadline)
+	m.emit(Unkeep{v.VIP, closes && v.lists()})
+	v.finish, v.closed, m.changed = finish{last: &o}, closes && v.lists(), true
+}
+
+// keepsClients reports whether a director's last word says that it still serves its connections.
+func (m *Machine) keepsClients(v *vip, word entry) bool {
+	return v.staysPrimary(word.Role) || word.keepsUntil > m.now
+}
+
+func (m *Machine) nextFinish() time.Duration {
+	next := never
+	for _, v := range m.vips {
+		if v.isFinishing() {
+			next = min(next, v.keepsUntil)
+		}
+	}
+	return next
+}

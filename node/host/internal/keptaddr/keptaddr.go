@@ -1,0 +1,93 @@
+package keptaddr
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// loopbackIndex is that of lo in every network namespace.
+const loopbackIndex = 1
+
+func loopback() netlink.Link {
+	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: loopbackIndex, Name: "lo"}}
+}
+
+// Is reports whether an entry of the kernel's list is a kept address.
+func Is(entry netlink.Addr) bool {
+	ones, bits := entry.Mask.Size()
+	return entry.LinkIndex == loopbackIndex && ones == bits && entry.Flags&unix.IFA_F_PERMANENT == 0
+}
+
+// List returns the remaining lifetime of each kept address.
+func List() map[netip.Addr]time.Duration {
+	kept := map[netip.Addr]time.Duration{}
+	entries, _ := netlink.AddrList(loopback(), netlink.FAMILY_ALL) // an interrupted dump has most entries
+	for _, entry := range entries {
+		if a, valid := netip.AddrFromSlice(entry.IP); valid && Is(entry) {
+			kept[a.Unmap()] = time.Duration(entry.ValidLft) * time.Second
+		}
+	}
+	return kept
+}
+
+// Without removes the kept addresses from those of lo.
+func Without(list []netip.Prefix) []netip.Prefix {
+	mayBeKept := func(p netip.Prefix) bool { return p.IsSingleIP() && !p.Addr().IsLoopback() }
+	if !slices.ContainsFunc(list, mayBeKept) {
+		return list
+	}
+	permanent := map[netip.Addr]bool{} // a kept address may have gone since the list was read
+	entries, err := netlink.AddrList(loopback(), netlink.FAMILY_ALL)
+	for _, entry := range entries {
+		a, _ := netip.AddrFromSlice(entry.IP)
+		permanent[a.Unmap()] = permanent[a.Unmap()] || !Is(entry)
+	}
+	return slices.DeleteFunc(list, func(p netip.Prefix) bool {
+		return err == nil && mayBeKept(p) && !permanent[p.Addr()]
+	})
+}
+
+func entryOf(a netip.Addr) *netlink.Addr {
+	return &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())},
+		Scope: unix.RT_SCOPE_HOST}
+}
+
+// Add keeps an address for a lifetime, unless it is kept already. The host never chooses it as the source of a
+// connection to another host.
+func Add(a netip.Addr, lifetime time.Duration) error {
+	entry := entryOf(a)
+	entry.ValidLft, entry.PreferedLft = int(lifetime.Round(time.Second).Seconds()), 0
+	if a.Is6() {
+		entry.Flags = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
+	}
+	left, isKept := List()[a]
+	var err error
+	switch {
+	case !isKept: // a permanent address stays as it is
+		err = netlink.AddrAdd(loopback(), entry)
+	case (left - lifetime).Abs() > 2*time.Second: // it is left from an earlier drain
+		err = netlink.AddrReplace(loopback(), entry)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot add %v to lo: %w", a, err)
+	}
+	return nil
+}
+
+// Remove deletes a kept address. It does nothing for any other.
+func Remove(a netip.Addr) error {
+	if _, isKept := List()[a]; !isKept {
+		return nil
+	}
+	if err := netlink.AddrDel(loopback(), entryOf(a)); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+		return fmt.Errorf("cannot remove %v from lo: %w", a, err)
+	}
+	return nil
+}

@@ -1,0 +1,46 @@
+package releaser
+
+import (
+	"net"
+
+	"quorate/internal/rules/stranded"
+	"quorate/node/host/internal/nft"
+)
+
+// inOrder runs a change of nftables after the earlier ones, outside the machine's goroutine. Another program's
+// transaction can block it.
+func (r *Releaser) inOrder(change func()) {
+	before, done := r.lastChange, make(chan struct{})
+	r.lastChange = done
+	r.closing.Go(func() {
+		defer close(done)
+		if before != nil {
+			<-before
+		}
+		change()
+	})
+}
+
+// forward performs stranded.Forward. A client on this host cannot reach the former owner, because the VIP is
+// local now. It gets its error at once.
+func (r *Releaser) forward(a stranded.Forward) {
+	link, err := net.InterfaceByName(a.VIP.Link)
+	if err == nil {
+		err = nft.Forward(a, link.Index)
+	}
+	if err != nil {
+		r.host.Log.Warn("cannot pass packets on to a former owner", "instance", a.VIP.Instance, "vip", a.VIP.Addr,
+			"error", err)
+	}
+	if a.Rewrite {
+		r.remarks.failed(forwarding, err)
+	}
+	r.post(stranded.Forwarded{VIP: a.VIP.Addr, Failed: err != nil})
+	var conns []stranded.Probe
+	for _, p := range a.To {
+		for _, c := range p.Conns {
+			conns = append(conns, stranded.Probe{Conn: c})
+		}
+	}
+	endLocal(conns)
+}

@@ -1,0 +1,70 @@
+package releaser
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"quorate/internal/rules/stranded"
+	"quorate/node/host/internal/conntable"
+	"quorate/node/host/internal/keptaddr"
+	"quorate/node/host/internal/nft"
+	"quorate/node/host/rtnetlink"
+)
+
+// keep performs stranded.Keep. It looks at the ARP settings each time, because another program may reset them.
+func (r *Releaser) keep(a stranded.Keep) {
+	vip := a.VIP.Addr
+	networks, _ := rtnetlink.Networks() // the next beat looks again
+	if len(keptaddr.Missing(vip, a.VIP.Link, networks)) > 0 {
+		_ = keptaddr.Remove(vip) // Unkeep tries again
+		r.step(stranded.NotKeeping{VIP: vip, Cause: stranded.NotSilent})
+		return
+	}
+	var err error
+	if vip.Is6() && a.Virtual != (stranded.MAC{}) {
+		err = nft.Deafen(vip, a.Virtual)
+	}
+	if err == nil {
+		err = keptaddr.Add(vip, a.For+stranded.KeepMargin)
+	}
+	if err == nil {
+		err = anyRoute(vip, a.Clients)
+	}
+	if err != nil {
+		r.host.Log.Warn("cannot finish the connections to a VIP that has moved", "instance", a.VIP.Instance,
+			"vip", vip, "error", err)
+		r.step(stranded.NotKeeping{VIP: vip, Cause: stranded.NotKept})
+	}
+}
+
+// anyRoute returns an error if there are clients, and the host has no route to any of them.
+func anyRoute(vip netip.Addr, clients []netip.Addr) (err error) {
+	isUnreachable := func(client netip.Addr) bool {
+		_, err = netlink.RouteGetWithOptions(client.AsSlice(), &netlink.RouteGetOptions{SrcAddr: vip.AsSlice()})
+		return errors.Is(err, unix.ENETUNREACH) || errors.Is(err, unix.EHOSTUNREACH)
+	}
+	if len(clients) == 0 || slices.ContainsFunc(clients, func(c netip.Addr) bool { return !isUnreachable(c) }) {
+		return nil
+	}
+	return fmt.Errorf("no route to its clients, such as %v: %w", clients[0], err)
+}
+
+// unkeep closes the connections while the address is still there, so that their resets can leave.
+func (r *Releaser) unkeep(a stranded.Unkeep, targets *conntable.Targets) {
+	remove := func() {
+		r.remarks.failed(unkeeping, errors.Join(keptaddr.Remove(a.VIP.Addr), nft.Undeafen(a.VIP.Addr)))
+	}
+	if !a.Closes {
+		remove()
+		return
+	}
+	r.closing.Go(func() {
+		r.close(stranded.Services{a.VIP.Addr: a.VIP}, targets)
+		remove()
+	})
+}
