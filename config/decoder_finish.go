@@ -28,6 +28,7 @@ func (d *decoder) finish() {
 	d.checkIgnored()
 	d.checkVMACs()
 	d.checkBGP()
+	d.checkDrains()
 	d.chooseTimings()
 }
 

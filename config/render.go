@@ -263,6 +263,7 @@ func (x *crossCheck) instances() {
 		x.preemption(name, all)
 		x.timers(name, all)
 		x.releases(name, all)
+		x.drains(name, all)
 		x.reach(name, all)
 	}
 }

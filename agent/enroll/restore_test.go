@@ -115,6 +115,7 @@ func TestRestoredBGPKeepsSchema(t *testing.T) {
 	for text, want := range map[string]int{"cluster { }": rules.Baseline, "cluster { bgp { } }": rules.BGP,
 		"virtual_server 192.0.2.1 80 {\nflows off\n}":                         rules.NewFeatures,
 		"vrrp_script a {\nHTTP_GET {\nurl {\npath /\n}\n}\nkeep_if_silent\n}": rules.KeepIfSilent,
+		"cluster {\ndrain_connections 0\n}":                                   rules.DrainConnections,
 		"cluster {\nheal off\n}":                                              rules.Heal} {
 		g := cluster.Generation{Number: 1, ID: "x", Main: "k.conf", Files: map[string]string{"k.conf": text}}
 		g.Hash = g.ComputeHash()

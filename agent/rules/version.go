@@ -18,9 +18,9 @@ import (
 // version, and asks Understood before it writes.
 const (
 	KeyVersion = "/rules"
-	Version    = 11
+	Version    = 12
 	// Baseline is the version that a new cluster starts with, and that an upgraded one moves to
-	// automatically. Versions 6 to 11 only allow large generations and new keywords, so the first push
+	// automatically. Versions 6 to 12 only allow large generations and new keywords, so the first push
 	// that needs one enables it: other clusters can still admit, and go back to, releases that know version 5.
 	Baseline = 5
 
@@ -38,6 +38,8 @@ const (
 	ExpireNoDest = 10
 	// ReleaseClients does the same for that keyword.
 	ReleaseClients = 11
+	// DrainConnections does the same for that keyword.
+	DrainConnections = 12
 )
 
 // ruled is the version that committed entries are judged by, 0: they are not.

@@ -9,6 +9,8 @@ import (
 // if every release can run the configuration.
 func Schema(c *config.Config) (version int, feature string) {
 	switch {
+	case len(c.Cluster.DrainConnections) > 0:
+		return rules.DrainConnections, "drain_connections"
 	case len(c.Cluster.ReleaseClients) > 0:
 		return rules.ReleaseClients, "release_clients"
 	case c.Global.LVSExpireNoDest.Set:

@@ -222,7 +222,8 @@ func (ds Diagnostics) RejectNew() {
 // director may have that instance, so the severity depends on what is known about the others.
 func NamesUnknownInstance(d Diagnostic) bool {
 	return d.Code == "unknown-instance" &&
-		lex.HasField("takeover without_quorum fence dead_interval heal release_clients announce", d.Keyword)
+		lex.HasField("takeover without_quorum fence dead_interval heal release_clients drain_connections "+
+			"announce", d.Keyword)
 }
 
 // Alike assumes that all directors read the same configuration, which turns warnings about unknown

@@ -45,7 +45,7 @@ func SiteOf(c *config.Config) (s Site) {
 	if len(c.Cluster.ReleaseClients)+len(c.Cluster.DrainConnections) == 0 && len(c.Primaries()) == 0 {
 		return s
 	}
-	following, seen := primaryFollowers(c), map[netip.Addr]bool{}
+	following, seen := c.PrimaryFollowers(), map[netip.Addr]bool{}
 	for _, in := range c.Instances {
 		drainTime := c.Cluster.DrainTime(in.Name)
 		if following[in.Name] {
@@ -89,29 +89,6 @@ func (s Site) Addrs() (list []netip.Addr) {
 		list = append(list, v.Addr)
 	}
 	return list
-}
-
-// primaryFollowers returns the instances that can be MASTER only while a "primary" script passes.
-func primaryFollowers(c *config.Config) map[string]bool {
-	required := func(t config.Track) bool {
-		return slices.ContainsFunc(c.Scripts, func(s *config.Script) bool {
-			weighted := t.Weight.V != 0 || !t.Weight.Set && s.Weight.V != 0
-			reversed := t.Reverse || s.Reverse && !t.NoReverse
-			return s.Name == t.Name && s.Primary.V && !weighted && !reversed
-		})
-	}
-	names := map[string]bool{}
-	for _, in := range c.Instances {
-		names[in.Name] = slices.ContainsFunc(in.TrackScripts, required)
-	}
-	for _, g := range c.SyncGroups {
-		follows := slices.ContainsFunc(g.TrackScripts, required) ||
-			slices.ContainsFunc(g.Members, func(m config.Value[string]) bool { return names[m.V] })
-		for _, m := range g.Members {
-			names[m.V] = follows
-		}
-	}
-	return names
 }
 
 // entriesOf returns the addresses and marks of a virtual server.
