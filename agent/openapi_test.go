@@ -23,6 +23,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/rules/finishing"
 	"quorate/node"
 	"quorate/node/doctor"
 	"quorate/node/host/evidence"
@@ -65,6 +66,8 @@ var operations = map[string]operation{
 	"GET /api/v1/node/flows": {summary: "connection sync state of one director", out: api.Flows{}},
 	"GET /api/v1/node/source-nat": {summary: "virtual servers whose connections one director rewrites with source NAT",
 		out: []api.SourceNAT{}, unserved: true},
+	"GET /api/v1/node/program-conns": {summary: "TCP connections that one director's programs have on the VIPs",
+		out: []finishing.Count{}, unserved: true},
 	"GET /api/v1/debug": {summary: "kernel state, logs and processes of one director's host, without secrets",
 		query: "node since", out: []evidence.Piece{}, unserved: true},
 	"GET /api/v1/node/debug": {summary: "debug data of the director that handles the request",

@@ -31,6 +31,7 @@ func (s *Server) routes() []httpapi.Route {
 		route("GET /api/v1/flows", api.Viewer, s.connsync.HandleCluster),
 		route("GET /api/v1/node/flows", api.Viewer, s.connsync.HandleLocal),
 		route("GET /api/v1/node/source-nat", api.Viewer, s.connsync.HandleSourceNAT),
+		route("GET /api/v1/node/program-conns", api.Viewer, s.overrides.HandleProgramConns),
 		route("GET /api/v1/doctor", api.Viewer, s.inspect.HandleDoctor),
 		route("GET /api/v1/node/doctor", api.Viewer, s.inspect.HandleLocalDoctor),
 		route("GET /metrics", api.Viewer, s.metrics.Serve),

@@ -7,6 +7,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/internal/rules/finishing"
 	"quorate/node/directors"
 )
 
@@ -58,6 +59,8 @@ type MoveAnswer struct {
 	Unreached string `json:"unreached,omitempty"`
 	// SourceNAT lists the virtual servers whose connections the moves break.
 	SourceNAT []SourceNAT `json:"source_nat,omitempty"`
+	// Breaks lists the moves that end TCP connections to programs on the former owner. Only a dry run has it.
+	Breaks []finishing.Break `json:"breaks,omitempty"`
 	// Routes lists the active-active VIPs of a director that is drained or undrained.
 	Routes []directors.SharedVIP `json:"routes,omitempty"`
 	// Stays lists the instances that a drained director keeps, because it is the primary.
@@ -67,6 +70,11 @@ type MoveAnswer struct {
 // Move sends an order about virtual addresses.
 func (c *Client) Move(ctx context.Context, r MoveRequest) (MoveAnswer, error) {
 	return call[MoveAnswer](ctx, c, http.MethodPost, "/api/v1/moves", r)
+}
+
+// ProgramConns asks a director how many TCP connections its own programs have on the VIPs.
+func (c *Client) ProgramConns(ctx context.Context) ([]finishing.Count, error) {
+	return get[[]finishing.Count](ctx, c, "/api/v1/node/program-conns")
 }
 
 // MoveSpan is the longest time between the two halves of one move: directors see it at slightly

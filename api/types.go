@@ -9,6 +9,7 @@ import (
 	"quorate/cluster"
 	"quorate/config"
 	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/stranded"
 	"quorate/node"
 	"quorate/node/announce"
 )
@@ -33,6 +34,8 @@ type NodeStatus struct {
 	Trackers   []node.TrackerStatus  `json:"trackers,omitempty"`
 	// Probes are a sample of this director's test connections through the VIPs.
 	Probes []fitness.Probe `json:"probes,omitempty"`
+	// Drains has an entry for each instance with drain_connections. It is empty while the checker worker starts.
+	Drains []stranded.Drain `json:"drains,omitempty"`
 	// Orders are what operators want of any director's virtual addresses, as far as it knows.
 	Orders []node.VIPOrder `json:"orders,omitempty"`
 	// BGP has the sessions and routes, if the configuration has a bgp block.

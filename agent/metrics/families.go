@@ -120,6 +120,8 @@ var own = []family{
 		"number of times that clusterd undid a change made by another program"},
 	{"quorate_released_connections_total", counter, "result",
 		"connections to a VIP's former owner that this director has tried to release"},
+	{"quorate_draining_connections", gauge, "vrrp_instance",
+		"connections that this director is finishing after the VIPs have left; only with drain_connections"},
 
 	{"quorate_flows_shared", gauge, "", "whether connection sync is enabled on this director"},
 	{"quorate_flows_joined", gauge, "", "whether this director is syncing connections with the other directors"},

@@ -17,6 +17,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/rules/stranded"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/announce"
@@ -92,6 +93,8 @@ func director() *Exporter {
 			{Kind: node.EventWorkerRoot, Remark: true},
 		},
 		Repairs: map[string]int{"address": 2},
+		Drains: []stranded.Drain{{Instance: "VI_1", Phase: stranded.Owning, Connections: 5},
+			{Instance: "VI_6", Phase: stranded.Finishing, Connections: 37}},
 		Store: cluster.Status{
 			Self:      d1,
 			Members:   []cluster.Member{d1, {ID: 2, Name: "d2"}},

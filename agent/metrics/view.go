@@ -9,6 +9,7 @@ import (
 
 	"quorate/api"
 	"quorate/api/health"
+	"quorate/internal/rules/stranded"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/vrrp"
@@ -121,6 +122,12 @@ func (s *samples) node() {
 	}
 	for result, many := range withZeros(n.Released, releaseResults) {
 		s.add("quorate_released_connections_total", float64(many), result)
+	}
+	for _, d := range n.Drains[:min(len(n.Drains), maxInstances)] {
+		if d.Phase != stranded.Finishing {
+			d.Connections = 0
+		}
+		s.add("quorate_draining_connections", float64(d.Connections), d.Instance)
 	}
 }
 

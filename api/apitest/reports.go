@@ -33,6 +33,7 @@ import (
 //	etcd d1 error=…                                  an etcd has the store of d1, and is of no use to it
 //	session d1 10.0.0.254 up|down                    a BGP session; more: error=, todo=, flaps=, bfd=
 //	route d1 10.9.0.1 active med=100                 a route, withdrawn without med=; more: of=VI_1, pps=
+//	drain d1 WEB finishing conns=37 left=281s        a report for drain_connections; more: path=d2:blocked (several)
 //	quorum no
 //
 // In values "_" stands for a blank. Nodes live at 10.0.0.N:8470; d1 is asked.
@@ -78,6 +79,8 @@ func Reports(input string) ([]health.Report, error) {
 			reports[i].Echo = map[string]health.Echo{"yes": health.EchoAnswered, "no": health.EchoSilent}[one("ping")]
 		case "session", "route":
 			addBGP(reports[i].Status, words, one, num)
+		case "drain":
+			addDrain(reports[i].Status, words, kv)
 		case "learner":
 			reports[i].Member.Learner = true
 		case "witness":

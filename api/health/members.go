@@ -37,7 +37,7 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	}
 	s.mergeLocal(&n, r, reports)
 	n.Version, n.Saved, n.Workers = st.Version, st.Generation.Saved, st.Workers
-	n.Probes = st.Probes
+	n.Probes, n.Drains = st.Probes, st.Drains
 	n.Instances, n.Services, n.Heard, n.Repairs = st.Instances, st.Services, st.Heard, st.Repairs
 	// Not st.Missing: a director of an older release reports only the conditions.
 	n.Missing, n.CertExpires, n.CertError = api.MissingOf(st.Conditions), st.CertExpires, st.CertError

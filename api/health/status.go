@@ -13,6 +13,7 @@ import (
 	"quorate/cluster"
 	"quorate/internal/rules/fitness"
 	"quorate/internal/rules/problem"
+	"quorate/internal/rules/stranded"
 	"quorate/node"
 )
 
@@ -84,6 +85,7 @@ type NodeLine struct {
 	Workers     []api.WorkerStatus    `json:"workers,omitempty"`
 	Heard       []node.HeardRouter    `json:"heard,omitempty"`
 	Probes      []fitness.Probe       `json:"probes,omitempty"`      // see NodeStatus
+	Drains      []stranded.Drain      `json:"drains,omitempty"`      // see NodeStatus
 	Sources     []netip.Addr          `json:"sources,omitempty"`     // from which it sends adverts
 	Repairs     map[string]int        `json:"repairs,omitempty"`     // see NodeStatus
 	Missing     []string              `json:"missing,omitempty"`     // see NodeStatus
@@ -200,6 +202,7 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 	s.mergeNeighbors(reports)
 	s.mergeRoutes(reports)
 	s.mergeOrders(reports)
+	s.mergeDrains(reports)
 	s.mergeHomeless(reports)
 	s.mergeServices(reports)
 	s.mergeClocks(reports)

@@ -13,6 +13,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
+	"quorate/internal/rules/finishing"
 	"quorate/node"
 )
 
@@ -181,6 +182,10 @@ func moves(o Order, a api.MoveAnswer) (out []string) {
 	}
 	for _, n := range a.SourceNAT[:min(len(a.SourceNAT), shown)] {
 		out = append(out, "warning: "+n.String())
+	}
+	breaks := finishing.Warnings(a.Breaks)
+	for _, line := range breaks[:min(len(breaks), shown)] {
+		out = append(out, "warning: "+line)
 	}
 	if a.Unreached != "" {
 		out = append(out, a.Unreached)

@@ -9,6 +9,7 @@ import (
 
 	"quorate/api"
 	"quorate/api/health"
+	"quorate/internal/rules/problem"
 )
 
 // Input is what is known of a cluster. All but Status may be missing.
@@ -101,6 +102,7 @@ type Director struct {
 	Role        string
 	Late        time.Duration
 	Drained     string // by whom and why; empty: it takes part
+	Finishing   string // the connections that it has after a move, if any
 	Witness     bool
 }
 
@@ -235,11 +237,22 @@ func (p *Page) directors(in Input, all names) {
 		if n.Drained != nil {
 			d.Drained = n.Drained.String()
 		}
+		d.Finishing = finishingOf(in.Status, n.Name)
 		if in.Sync != nil && in.Status.Counts.All > 0 { // only IPVS connections are synced
 			d.Connections = connections(*in.Sync, n.Name)
 		}
 		p.Directors = append(p.Directors, d)
 	}
+}
+
+// finishingOf returns the remark of the status about a former owner, without the director's name.
+func finishingOf(s *health.Status, name string) string {
+	for _, p := range s.Problems {
+		if p.Code == problem.Finishing && p.Director == name {
+			return p.Detail
+		}
+	}
+	return ""
 }
 
 // connections says whether a director could go on with the connections of all.

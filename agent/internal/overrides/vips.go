@@ -59,6 +59,7 @@ func (s *Service) HandleMove(r *http.Request, req api.MoveRequest) (any, error) 
 	}
 	if planned.SourceNAT = s.ConnSync.BrokenBy(r.Context(), planned.Moves); req.DryRun {
 		planned.Late = s.ConnSync.Risks(r.Context(), planned.Moves)
+		planned.Breaks = s.breaks(r.Context(), planned.Moves)
 		return planned, nil
 	}
 	late := s.ConnSync.AwaitHandover(r.Context(), planned.Moves)

@@ -289,7 +289,7 @@ func (s *Set) Describe(st *api.NodeStatus) {
 		st.Instances = append(st.Instances, w.report.Instances...)
 		if w.name == Checker {
 			st.Services, st.Counts, st.BGP = w.report.Services, w.report.Counts, w.report.BGP
-			st.Probes = w.report.Probes
+			st.Probes, st.Drains = w.report.Probes, w.report.Drains
 		}
 		st.Conditions = append(st.Conditions, w.report.Conditions...)
 		st.Heard = append(st.Heard, w.report.Heard...)

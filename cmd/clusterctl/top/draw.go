@@ -210,6 +210,9 @@ func (m *model) drawDirectors() {
 		if d.Drained != "" {
 			say = append([]string{"◐ " + d.Drained}, say...)
 		}
+		if d.Finishing != "" {
+			say = append([]string{d.Finishing}, say...)
+		}
 		m.add(row{section: "directors", director: d.Name.Name,
 			text: column(m.name(d.Name), 12) + column(m.ink(colour, state), 14) + strings.Join(say, " · ")})
 	}

@@ -193,7 +193,7 @@ func (d Diagnostic) Advice() bool {
 var advice = []string{
 	"address-not-owned", "ah-trap", "check-source-moves", "check-too-slow", "close-priorities",
 	"comment-in-value", "default-priority", "duplicate-address", "duplicate-keyword", "escapes-differ",
-	"fault-no-peer", "first-address", "bgp-connections", "bgp-untracked",
+	"fault-no-peer", "first-address", "bgp-connections", "bgp-untracked", "drain-routes",
 	"include-no-match", "interface-without-address", "mixed-families", "no-check", "no-check-source",
 	"no-effect", "no-effect-yet", "nopreempt-weight", "own-address", "quorum-without-sorry",
 	"readable-secret", "same-destination", "script-stops-keepalived", "no-init-script", "version-dependent",

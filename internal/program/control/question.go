@@ -23,6 +23,8 @@ type Question struct {
 	Traffic  bool               `json:"traffic,omitempty"`  // reply: Traffic
 	// SourceNAT asks which virtual servers the firewall rewrites. Reply: []doctor.SourceNAT.
 	SourceNAT bool `json:"source_nat,omitempty"`
+	// LocalConns asks for the TCP connections of this host's programs on the VIPs. Reply: []finishing.Count.
+	LocalConns bool `json:"local_conns,omitempty"`
 	// Tests ask whether this host has some faults. Reply: one fitness.Verdict for each.
 	Tests []fitness.Test `json:"tests,omitempty"`
 	// Evidence asks for the host's state and for its logs of this period. Reply: []Piece.
@@ -75,7 +77,7 @@ func (q *Question) Check() error {
 func (q *Question) ForChecker() bool {
 	n := 0
 	for _, is := range []bool{q.Services != nil, q.Conns != nil, q.Examine, q.SourceNAT, q.Evidence > 0,
-		q.Traffic, len(q.Tests) > 0} {
+		q.Traffic, q.LocalConns, len(q.Tests) > 0} {
 		if is {
 			n++
 		}

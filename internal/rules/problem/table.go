@@ -15,6 +15,8 @@ const (
 	Refused          Code = "member.refused"
 	Alone            Code = "member.alone"
 	Drained          Code = "member.drained"
+	Finishing        Code = "clients.draining"
+	CannotFinish     Code = "clients.no-path"
 	NoQuorum         Code = "cluster.no-quorum"
 	FewMembers       Code = "cluster.few-members"
 	Skew             Code = "clock.skewed"
@@ -101,6 +103,8 @@ var table = []Spec{
 	{"check.flapping", Warning, Clients, notifies, "a real server keeps failing and recovering", nil},
 	{"check.overruled", Warning, Redundancy, notifies, "a real server fails only this director's check", nil},
 	{"check.restless", Warning, Management, notifies, "a peer's check results change too often", nil},
+	{Finishing, Remark, NoImpact, 0, "a former owner is finishing its connections", nil},
+	{CannotFinish, Remark, NoImpact, 0, "drain_connections would not work for a move to a director", nil},
 	{"clock.skewed", Warning, Management, notifies, "a director's clock is off", nil},
 	{"cluster.few-members", Remark, NoImpact, 0, "the cluster cannot lose a member", nil},
 	{"cluster.given-up", Warning, Redundancy, notifies, "a dropped director is still running", nil},

@@ -5,6 +5,7 @@ import (
 
 	"quorate/cluster/holder"
 	"quorate/internal/rules/fitness"
+	"quorate/internal/rules/stranded"
 	"quorate/node"
 	"quorate/node/announce"
 )
@@ -79,6 +80,7 @@ type Message struct {
 	Trackers   []node.TrackerStatus `json:"trackers,omitempty"`
 	Conditions []node.Condition     `json:"conditions,omitempty"` // what is wrong and not over
 	Probes     []fitness.Probe      `json:"probes,omitempty"`     // those of the checker worker
+	Drains     []stranded.Drain     `json:"drains,omitempty"`     // likewise
 	// of a status, from 1, so that a receiver notices a lost one
 	Part      int              `json:"part,omitempty"`
 	Last      bool             `json:"last,omitempty"`

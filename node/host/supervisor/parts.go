@@ -15,12 +15,12 @@ import (
 const partObjects = 100
 
 // SplitStatus cuts a whole status into messages of at most 100 objects, each within
-// MaxMessage. head gives the fields every part repeats: Worker, Generation; and Trackers and Probes,
-// which are an object each. There is always at least one part, and Conditions travel in the last.
+// MaxMessage. head gives the fields every part repeats: Worker, Generation; and Trackers, Probes and
+// Drains, which are an object each. There is always at least one part, and Conditions travel in the last.
 func SplitStatus(head Message, instances []node.InstanceStatus, services []node.ServiceStatus,
 	conditions []node.Condition, heard ...node.HeardRouter) []Message {
-	trackers, probes, bgp := head.Trackers, head.Probes, head.BGP
-	head.Kind, head.Trackers, head.Probes, head.BGP = KindStatus, nil, nil, nil
+	trackers, probes, drains, bgp := head.Trackers, head.Probes, head.Drains, head.BGP
+	head.Kind, head.Trackers, head.Probes, head.Drains, head.BGP = KindStatus, nil, nil, nil, nil
 	out := splitBGP(head, bgp)
 	cur, size, objects := head, 0, 0
 	const room = MaxMessage - 4096 // for head and punctuation
@@ -68,6 +68,10 @@ func SplitStatus(head Message, instances []node.InstanceStatus, services []node.
 	for _, p := range probes {
 		fits(JSONLen(p), 1)
 		cur.Probes = append(cur.Probes, p)
+	}
+	for _, d := range drains {
+		fits(JSONLen(d), 1)
+		cur.Drains = append(cur.Drains, d)
 	}
 	for _, h := range heard {
 		fits(JSONLen(h), 1)
@@ -174,6 +178,7 @@ func (a *Assembler) Add(m Message) (s Status, ok bool) {
 	a.cur.Heard = append(a.cur.Heard, m.Heard...)
 	a.cur.Trackers = append(a.cur.Trackers, m.Trackers...)
 	a.cur.Probes = append(a.cur.Probes, m.Probes...)
+	a.cur.Drains = append(a.cur.Drains, m.Drains...)
 	a.cur.Conditions = append(a.cur.Conditions, m.Conditions...)
 	if !m.Last {
 		return Status{}, false

@@ -55,7 +55,7 @@ func newDrain(ctx context.Context, c *cli.Session, cl *api.Client, req api.MoveR
 	return d, nil
 }
 
-// await is the whole wait of a drain: for the new owners, for the routes, and for clients or test connections. It
+// await waits for the new owners of a drain, for the routes, and for clients or test connections. It
 // returns the lines about the routes. limited has the command's timeout.
 func (d *drain) await(ctx, limited context.Context, answer api.MoveAnswer, probes *verification) (
 	routes []string, err error) {

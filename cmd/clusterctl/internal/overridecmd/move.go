@@ -18,6 +18,7 @@ import (
 	"quorate/cmd/clusterctl/internal/sourcenat"
 	"quorate/internal/base/pulse"
 	"quorate/internal/program/console"
+	"quorate/internal/rules/finishing"
 	"quorate/node"
 	"quorate/node/directors"
 )
@@ -69,6 +70,12 @@ withdraws it once traffic has moved away. The command waits for the withdrawal.
 The command also waits, for up to 85 s, until the new owner serves clients or
 test connections.
 
+With drain_connections in the cluster block, the director finishes the TCP
+connections of its own programs, such as nginx. The command shows their number,
+and waits until none is left or the keyword's time is up. Only --timeout
+shortens this wait. Interrupting the command does not end the drain. Without
+the keyword, the command says how many connections the move breaks.
+
 The exit status is 0 only if the director holds no VIP, and its VIPs are on
 directors that serve them as well. The host may then be stopped. If that cannot
 happen, the command changes nothing and exits with 7. If it has not happened in
@@ -111,7 +118,10 @@ func Undrain(c *cli.Session) *cobra.Command {
 		ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `End maintenance mode and restore the director's configured priorities. The
 director takes a VIP back if it has the highest priority and preemption is
-allowed. It announces its active-active VIPs again.`,
+allowed. It announces its active-active VIPs again.
+
+With drain_connections, the former owner finishes its connections. The command
+does not wait for that.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node, m.req.Undo = strings.Join(args, ""), true
 			return move(cmd.Context(), c, &m, func(string) string { return m.req.Node + " is no longer drained" })
@@ -138,6 +148,9 @@ apply again.
 
 The command waits, for up to 85 s, until the new owner serves clients or test
 connections. If it does not, the override stays, and the exit status is 1.
+
+With drain_connections, the former owner finishes its connections. The command
+does not wait for that; before you stop the former owner, drain it.
 
 A VIP that follows a "primary" script cannot be moved this way. Switch the
 database over instead.`,
@@ -175,6 +188,7 @@ type moveResult struct {
 	// Failing are the services whose clients or test connections passed before the move, and have not since.
 	Failing []string `json:"failing,omitempty"`
 	drainOutcome
+	finishOutcome
 }
 
 // move previews an override, asks for confirmation, sets it and waits for the new owners. summary returns
@@ -219,6 +233,7 @@ func move(unlimited context.Context, c *cli.Session, m *moveFlags, summary func(
 	if r.answer, err = cl.Move(ctx, m.req); err != nil {
 		return err
 	}
+	r.answer.Breaks = plan.Breaks
 	until := ""
 	if !r.answer.Until.IsZero() {
 		until = r.answer.Until.UTC().Format(time.DateTime) + " UTC"
@@ -227,15 +242,20 @@ func move(unlimited context.Context, c *cli.Session, m *moveFlags, summary func(
 		if r.routes, err = d.await(unlimited, ctx, r.answer, r.probes); err != nil {
 			return stillDrained(err, r.summary)
 		}
+		if r.finishOutcome, err = d.finish(unlimited, ctx, r.probes); err != nil {
+			return stillDrained(err, r.summary)
+		}
 		r.drainOutcome = d.drainOutcome
 	} else if err := m.await(unlimited, ctx, c, cl, &r); err != nil {
 		return err
+	} else if r.late == "" {
+		r.finishOutcome = glance(unlimited, cl, before, r.answer.Moves)
 	}
 	if !r.Undone {
 		awaitOverrides(ctx, cl, own.Orders)
 	}
 	r.took = time.Since(began)
-	err = c.Print(moveResult{r.answer, r.took.Seconds(), r.probes.failing, r.drainOutcome},
+	err = c.Print(moveResult{r.answer, r.took.Seconds(), r.probes.failing, r.drainOutcome, r.finishOutcome},
 		func(w io.Writer) { m.show(w, r) })
 	stays := len(r.answer.Stays) > 0 && !m.req.Force // a script must not take the host for idle
 	if err == nil && (stays || len(r.probes.failing)+len(r.Unsafe) > 0) {
@@ -252,7 +272,13 @@ func (m *moveFlags) confirm(c *cli.Session, plan api.MoveAnswer) error {
 				mv.From, console.Clean(mv.Unfit))
 		}
 	}
+	breaks := finishing.Warnings(plan.Breaks)
 	if len(plan.Moves) == 0 || m.yes || m.req.Undo { // confirming an override also confirms its undo
+		for _, line := range breaks {
+			if c.Output == "table" { // JSON has a field
+				console.Say(c.Err, "warning: %s\n", console.Clean(line))
+			}
+		}
 		return nil
 	}
 	effects := append(m.lines(plan.Moves, "moves"), sourcenat.List(plan.SourceNAT).Lines()...)
@@ -261,6 +287,9 @@ func (m *moveFlags) confirm(c *cli.Session, plan api.MoveAnswer) error {
 	}
 	for _, l := range plan.Late {
 		effects = append(effects, "clients may have to reconnect: "+console.Clean(l))
+	}
+	for _, line := range breaks {
+		effects = append(effects, console.Clean(line))
 	}
 	return c.Confirm(strings.Join(effects, "; "), "Continue?", "add --yes")
 }
@@ -274,6 +303,7 @@ type moveReport struct {
 	summary       string
 	took          time.Duration
 	drainOutcome
+	finishOutcome
 }
 
 // await waits for a failover or an undo. limited has the command's timeout.
@@ -315,6 +345,7 @@ func (m *moveFlags) show(w io.Writer, r moveReport) {
 		console.Say(w, "%s: %s\n", unsynced, console.Clean(l))
 	}
 	sourcenat.List(r.answer.SourceNAT).Show(w)
+	r.finishOutcome.show(w)
 	if !r.probes.show(w, r.took) && len(r.Unsafe) == 0 {
 		m.showOutcome(w, r.answer, r.late, r.took)
 	}

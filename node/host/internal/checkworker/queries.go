@@ -76,6 +76,9 @@ func (w *worker) answer(q inquiry) {
 	if q.SourceNAT {
 		go w.answerSourceNAT(q, w.loop.Current())
 	}
+	if q.LocalConns {
+		go w.answerLocalConns(q, w.loop.Current())
+	}
 	if q.Traffic {
 		w.table.Measure(func(r ipvstable.Reading, err error) { go w.answerTraffic(q, r, err) })
 	}

@@ -49,6 +49,12 @@ func (l *Loop) snapshot() func() []supervisor.Message {
 			st.Probes[i].Time = clock.Wall(p.At)
 		}
 	}
+	st.Drains = slices.Clone(st.Drains) // the handler may keep its list
+	for i, d := range st.Drains {
+		if d.UntilAt != 0 {
+			st.Drains[i].Until = clock.Wall(d.UntilAt)
+		}
+	}
 	if st.BGP != nil {
 		for i, r := range st.BGP.Routes {
 			st.BGP.Routes[i].Since = clock.Wall(r.SinceAt)
@@ -57,7 +63,7 @@ func (l *Loop) snapshot() func() []supervisor.Message {
 	head := supervisor.Message{Worker: l.cfg.Name, PID: os.Getpid(), Generation: l.generation,
 		Late: l.lateness.Max(clock.Instant()), Spare: st.Spare, Keys: st.Keys, ARPs: st.ARPs,
 		Counts:   st.Counts,
-		Trackers: st.Trackers, Probes: st.Probes, BGP: st.BGP}
+		Trackers: st.Trackers, Probes: st.Probes, Drains: st.Drains, BGP: st.BGP}
 	return func() []supervisor.Message {
 		return supervisor.SplitStatus(head, st.Instances, st.Services, conditions, st.Heard...)
 	}
