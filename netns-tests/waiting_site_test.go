@@ -31,6 +31,7 @@ type waitingConf struct {
 	primary  bool   // both instances track a primary
 	instance string // more lines for each instance
 	cluster  string
+	scripts  string // vrrp_script blocks
 }
 
 const (
@@ -44,7 +45,7 @@ const (
 var waitingVIPs = []netip.Addr{vip, netip.MustParseAddr("fd02::241")}
 
 func (c waitingConf) String() string {
-	text, track := "global_defs {\n script_user root\n enable_script_security\n}\n", ""
+	text, track := "global_defs {\n script_user root\n enable_script_security\n}\n"+c.scripts, ""
 	if c.primary {
 		text += fmt.Sprintf("vrrp_script role {\n HTTP_GET {\n  connect_port %d\n  url {\n   path /\n  }\n }\n"+
 			" interval 0.25\n timeout 10\n primary\n}\n", rolePort)

@@ -26,8 +26,6 @@ type Keep struct {
 	For time.Duration
 	// Clients are a few addresses to which the host must have a route.
 	Clients []netip.Addr
-	// Virtual is the VIP's virtual MAC address, if it has one. The frames for that now belong to the new owner.
-	Virtual MAC
 }
 
 // NotKeeping says that a Keep has failed.
@@ -66,11 +64,12 @@ type finish struct {
 
 func (f *finish) isFinishing() bool { return f.keepsUntil > 0 }
 
-// followStanding begins a drain when a VIP's instance is no longer MASTER, and ends it when it is again.
-func (m *Machine) followStanding(v *vip, standing Standing) {
+// followStanding begins a drain when a VIP's instance is no longer MASTER, and ends it when it is again. The kept
+// address stays until the real one is back, because a host that forwards would route the packets in between.
+func (m *Machine) followStanding(v *vip, standing Standing, present bool) {
 	hasLeft := v.standing.isMaster() && !standing.isMaster()
 	switch {
-	case standing.isMaster() && v.isFinishing():
+	case standing.isMaster() && present && v.isFinishing():
 		m.endFinish(v, Outcome{Cause: Returned})
 	case !hasLeft || v.DrainTime == 0:
 	case standing != Relieved:
@@ -106,9 +105,6 @@ func (m *Machine) stopDrain(v *vip) {
 func (m *Machine) keep(v *vip) {
 	const sample = 8
 	a := Keep{VIP: v.VIP, For: v.keepsUntil - m.now}
-	if v.mac != v.ready.Port {
-		a.Virtual = v.mac
-	}
 	for _, conns := range v.conns {
 		for _, c := range conns[:min(len(conns), sample)] {
 			if isRemote(c) {

@@ -204,7 +204,7 @@ func (m *Machine) updateVIPs() {
 			v.rescan()
 			moved = true
 		}
-		m.followStanding(v, standing)
+		m.followStanding(v, standing, present)
 		if standing.isMaster() && v.closed {
 			v.lost, v.closed = slices.Concat(v.conns[:]...), false
 			v.owed = union(slices.Clone(v.lost), v.owed) // the VIP may leave before this host has won it

@@ -59,7 +59,7 @@ func entryOf(a netip.Addr) *netlink.Addr {
 		Scope: unix.RT_SCOPE_HOST}
 }
 
-// Add keeps an address for a lifetime, unless it is kept already. The host never chooses it as the source of a
+// Add keeps an address for a lifetime. The host never chooses it as the source of a
 // connection to another host.
 func Add(a netip.Addr, lifetime time.Duration) error {
 	entry := entryOf(a)
@@ -68,17 +68,35 @@ func Add(a netip.Addr, lifetime time.Duration) error {
 		entry.Flags = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
 	}
 	left, isKept := List()[a]
-	var err error
-	switch {
-	case !isKept: // a permanent address stays as it is
-		err = netlink.AddrAdd(loopback(), entry)
-	case (left - lifetime).Abs() > 2*time.Second: // it is left from an earlier drain
-		err = netlink.AddrReplace(loopback(), entry)
+	if !isKept {
+		err := netlink.AddrAdd(loopback(), entry)
+		if err == nil {
+			awaitRoute(a)
+			return nil
+		}
+		if left, isKept = List()[a]; !isKept { // another worker may have been faster; a permanent address stays
+			return fmt.Errorf("cannot add %v to lo: %w", a, err)
+		}
 	}
-	if err != nil {
-		return fmt.Errorf("cannot add %v to lo: %w", a, err)
+	if (left - lifetime).Abs() <= 2*time.Second {
+		return nil
+	}
+	if err := netlink.AddrReplace(loopback(), entry); err != nil {
+		return fmt.Errorf("cannot set the lifetime of %v on lo: %w", a, err)
 	}
 	return nil
+}
+
+// awaitRoute waits a moment for the local route of an IPv6 address, which the kernel adds in the background.
+func awaitRoute(a netip.Addr) {
+	const limit, pause = 20 * time.Millisecond, 100 * time.Microsecond
+	onLoopback := &netlink.RouteGetOptions{OifIndex: loopbackIndex, FIBMatch: true}
+	for end := time.Now().Add(limit); a.Is6() && time.Now().Before(end); time.Sleep(pause) {
+		routes, _ := netlink.RouteGetWithOptions(a.AsSlice(), onLoopback) // it fails without a route
+		if len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL && routes[0].LinkIndex == loopbackIndex {
+			return
+		}
+	}
 }
 
 // Remove deletes a kept address. It does nothing for any other.

@@ -239,18 +239,17 @@ func (d *drainTable) passOn(vip *nftables.Set, passages []*nftables.Set, index i
 	}
 }
 
-// Deafen drops the packets for a kept IPv6 VIP that are addressed to its virtual MAC address. A switch that floods
-// them would otherwise make this host reset the new owner's clients. The rule matches nothing once the virtual
-// interface has the VIP again, so it is harmless if it stays. For IPv4, rp_filter has that effect.
+// Deafen drops the packets for an IPv6 VIP that are addressed to its virtual MAC address while another director has
+// the VIP. A switch delivers them here if it floods, and from this host's first advert on. A kept address or a
+// published port would then reset the other director's clients. The rule matches nothing while the virtual
+// interface has the VIP, so it is harmless if it stays. For IPv4, rp_filter has that effect.
 func Deafen(vip netip.Addr, virtual stranded.MAC) error {
 	c, err := fenceTransaction()
 	if err != nil {
 		return err
 	}
 	t := tableFor(vip, nftables.TableFamilyIPv6)
-	if chain, _ := c.ListChain(t, "prerouting"); chain != nil {
-		return nil
-	}
+	c.DelTable(c.AddTable(t))
 	ch := c.AddChain(&nftables.Chain{Table: c.AddTable(t), Name: "prerouting", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(fencePriority)})
 	c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: slices.Concat(equals(ip6Dest, vip.AsSlice()...),

@@ -85,13 +85,12 @@ func (r *Releaser) adopt(found stranded.Inspection) stranded.Inspection {
 		ready.ForwardsTo, _ = nft.ForwardsTo(a)
 		found[a] = ready
 	}
-	isUnknown := func(a netip.Addr) bool { _, known := found[a]; return !known }
-	for _, a := range nft.DrainedVIPs() {
-		if isUnknown(a) {
-			r.inOrder(func() { _ = nft.Unforward(a) }) // it has ended by its deadline
+	for _, a := range nft.DrainedVIPs() { // what stays after an error is harmless
+		if _, isDrained := found[a]; !isDrained {
+			r.inOrder(func() { _ = nft.Unforward(a) })
 		}
-		if kept[a] == 0 {
-			_ = nft.Undeafen(a) // it is harmless
+		if _, isNeeded := r.deaf[a]; !isNeeded && kept[a] == 0 {
+			r.inOrder(func() { _ = nft.Undeafen(a) })
 		}
 	}
 	return found

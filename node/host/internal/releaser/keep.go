@@ -12,7 +12,6 @@ import (
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/internal/conntable"
 	"quorate/node/host/internal/keptaddr"
-	"quorate/node/host/internal/nft"
 	"quorate/node/host/rtnetlink"
 )
 
@@ -25,13 +24,7 @@ func (r *Releaser) keep(a stranded.Keep) {
 		r.step(stranded.NotKeeping{VIP: vip, Cause: stranded.NotSilent})
 		return
 	}
-	var err error
-	if vip.Is6() && a.Virtual != (stranded.MAC{}) {
-		err = nft.Deafen(vip, a.Virtual)
-	}
-	if err == nil {
-		err = keptaddr.Add(vip, a.For+stranded.KeepMargin)
-	}
+	err := keptaddr.Add(vip, a.For+stranded.KeepMargin)
 	if err == nil {
 		err = anyRoute(vip, a.Clients)
 	}
@@ -56,9 +49,7 @@ func anyRoute(vip netip.Addr, clients []netip.Addr) (err error) {
 
 // unkeep closes the connections while the address is still there, so that their resets can leave.
 func (r *Releaser) unkeep(a stranded.Unkeep, targets *conntable.Targets) {
-	remove := func() {
-		r.remarks.failed(unkeeping, errors.Join(keptaddr.Remove(a.VIP.Addr), nft.Undeafen(a.VIP.Addr)))
-	}
+	remove := func() { r.remarks.failed(unkeeping, keptaddr.Remove(a.VIP.Addr)) }
 	if !a.Closes {
 		remove()
 		return

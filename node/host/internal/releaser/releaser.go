@@ -58,13 +58,15 @@ type Releaser struct {
 
 	unlisten   context.CancelFunc
 	lastChange chan struct{} // see inOrder
+	deaf       virtualMACs   // that have their rule
 }
 
 type settings struct {
 	site   stranded.Site
 	shared []string // see conntable.Targets
 
-	virtual virtualAddrs
+	virtual     virtualAddrs
+	virtualMACs virtualMACs
 }
 
 // watched is an event of a watcher that the next configuration replaces.
@@ -84,6 +86,7 @@ func (w watched) current() stranded.Event {
 // Start returns a Releaser that runs until ctx ends.
 func Start(ctx context.Context, h Host) *Releaser {
 	r := &Releaser{host: h, ctx: ctx, machine: stranded.New(rand.Uint64()), unwatch: func() {}, unlisten: func() {},
+		deaf:  virtualMACs{},
 		inbox: make(chan stranded.Event, inboxSize), configured: make(chan settings, 1),
 		stopping: make(chan struct{}), ended: make(chan struct{}), remarks: remarks{set: h.Condition}}
 	go r.run()
@@ -95,7 +98,7 @@ func (r *Releaser) Configure(site stranded.Site, c *config.Config) {
 	if r == nil {
 		return
 	}
-	s := settings{site: site, virtual: virtualAddrsOf(c)}
+	s := settings{site: site, virtual: virtualAddrsOf(c), virtualMACs: virtualMACsOf(site, c)}
 	for _, in := range c.Instances {
 		s.shared = append(s.shared, in.Interface.V)
 		for _, a := range in.Addresses() {
@@ -164,6 +167,8 @@ func (r *Releaser) run() {
 			return
 		case <-r.stopping:
 			r.step(stranded.Shutdown{})
+			r.virtualMACs = nil
+			r.deafen()
 			r.closing.Wait()
 			return
 		case s := <-r.configured:
@@ -179,6 +184,7 @@ func (r *Releaser) run() {
 			r.step(answers)
 		}
 		r.step(ev)
+		r.deafen()
 		r.shareDrains()
 		timer.Stop()
 		if at, wanted := r.machine.Deadline(); wanted || r.wire.isOpen() {

@@ -30,6 +30,8 @@ var (
 		"see clusterctl doctor, and the log of the checker worker"}
 	listening = task{"path test for drain_connections", "this director cannot test the paths from the others",
 		"let clusterd have the capability CAP_NET_RAW"}
+	deafening = task{"virtual MAC address for drain_connections", "this director may reset clients of the owner",
+		"load the kernel module: modprobe nft_fib_ipv6"}
 	unkeeping = task{"kept address for drain_connections", "this director still has a VIP on lo",
 		"wait: the kernel removes it when the time of drain_connections is up"}
 )
@@ -92,7 +94,7 @@ func (r *remarks) unsilent(settings []string) {
 }
 
 func (r *remarks) clear() {
-	for _, t := range []task{listingSockets, listingPublished, closing, sending, probing, forwarding, listening} {
+	for _, t := range []task{listingSockets, listingPublished, closing, sending, probing, forwarding, listening, deafening} {
 		r.failed(t, nil)
 	}
 }

@@ -49,6 +49,9 @@ func (w *worker) change(op *netstate.Op) {
 			return // the removal would take the host off the network
 		}
 	}
+	if op.Remove && op.Kind() == netstate.Address {
+		w.bridge(op.Address.Prefix.Addr())
+	}
 	w.install.Change(rtnetlink.Change{Op: op, Index: index})
 }
 

@@ -20,7 +20,6 @@ import (
 	"quorate/node/host/internal/advert"
 	"quorate/node/host/internal/checkpoint"
 	"quorate/node/host/internal/fencing"
-	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/neigh"
 	"quorate/node/host/internal/neighbour"
@@ -353,11 +352,7 @@ func (w *worker) Stopped() {
 	for _, err := range <-left {
 		w.report.SetError(err.Error(), err)
 	}
-	if len(restore) > 0 { // the host would answer ARP for a kept VIP again
-		for _, v := range w.standings.site.Drained() {
-			w.report.SetError("kept address "+v.Addr.String(), keptaddr.Remove(v.Addr))
-		}
-	}
+	w.removeKept()
 	w.restoreSysctls(restore)
 	w.fence.Close()
 	for _, i := range w.ifaces {
