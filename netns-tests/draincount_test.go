@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -55,6 +57,19 @@ func TestDrainCountsConnections(t *testing.T) {
 		if fmt.Sprint(result.Breaks) != "[{VI_A d2 1}]" || r.err != "" {
 			t.Errorf("with -o json: %v", r)
 		}
+	})
+	t.Run("older owner", func(t *testing.T) {
+		needReleases(t)
+		s := queuedWaitingSite(t, waitingConf{}, onRaft)
+		s.install("d2", filepath.Join(os.Getenv(binEnv), fifthRelease))
+		s.begin()
+		s.ctl("d1", "failover", "VI_A", "--to", "d2", "--yes")
+		s.connect("client", netip.AddrPortFrom(vip, localPort), "d2")
+		if r := s.tryCtl("d1", "drain", "d2", "--yes"); r.code != 0 || strings.Contains(r.out+r.err, keyword) {
+			t.Errorf("an owner that cannot count: %v", r)
+		}
+		file := s.write("keyword.conf", waitingConf{cluster: " " + keyword + " 300\n"}.String())
+		s.prints("d1", "push "+file, 7, keyword, "d2")
 	})
 	t.Run("primary", func(t *testing.T) {
 		s := queuedWaitingSite(t, waitingConf{primary: true}, onRaft)
