@@ -216,6 +216,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "cf5a36d3", tokens: true, rs: true, users: true, schema: 10, variables: true, checks: true},
 		{commit: "6238b211", tokens: true, rs: true, users: true, schema: 11, variables: true, checks: true},
 		{commit: "c2d9d1ed", tokens: true, rs: true, users: true, schema: 11, variables: true, checks: true},
+		{commit: "87e3cb2c", tokens: true, rs: true, users: true, schema: 12, variables: true, checks: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
@@ -273,6 +274,9 @@ func TestStateFixtures(t *testing.T) {
 				}
 				if len(c.Cluster.ReleaseClients) > 0 != (tc.schema >= 11) {
 					t.Errorf("generation 3 has the release_clients lines %v", c.Cluster.ReleaseClients)
+				}
+				if len(c.Cluster.DrainConnections) > 0 != (tc.schema >= 12) {
+					t.Errorf("generation 3 has the drain_connections lines %v", c.Cluster.DrainConnections)
 				}
 				if got := c.Global.LVSExpireNoDest.V; (got == "off") != (tc.schema >= 10) {
 					t.Errorf("generation 3 has lvs_expire_nodest_conn %q", got)

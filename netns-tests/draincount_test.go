@@ -42,7 +42,8 @@ func TestDrainCountsConnections(t *testing.T) {
 		if text := asks(s); !strings.Contains(text, warning) {
 			t.Errorf("the question lacks the count: %s", text)
 		}
-		if r := s.tryCtl("d1", "drain", "d1", "--yes"); r.code != 0 || !strings.Contains(r.err, "warning: "+warning) {
+		r := s.tryCtl("d1", "drain", "d1", "--yes")
+		if r.code != 0 || !strings.Contains(r.err, "warning: "+warning) {
 			t.Errorf("with --yes: %v", r)
 		}
 		s.connect("client", netip.AddrPortFrom(vip, localPort), "d2")
@@ -52,24 +53,11 @@ func TestDrainCountsConnections(t *testing.T) {
 				Connections    int
 			}
 		}
-		r := s.tryCtl("d1", "undrain", "d1", "-o", "json")
+		r = s.tryCtl("d1", "undrain", "d1", "-o", "json")
 		s.check(json.Unmarshal([]byte(r.out), &result))
 		if fmt.Sprint(result.Breaks) != "[{VI_A d2 1}]" || r.err != "" {
 			t.Errorf("with -o json: %v", r)
 		}
-	})
-	t.Run("older owner", func(t *testing.T) {
-		needReleases(t)
-		s := queuedWaitingSite(t, waitingConf{}, onRaft)
-		s.install("d2", filepath.Join(os.Getenv(binEnv), fifthRelease))
-		s.begin()
-		s.ctl("d1", "failover", "VI_A", "--to", "d2", "--yes")
-		s.connect("client", netip.AddrPortFrom(vip, localPort), "d2")
-		if r := s.tryCtl("d1", "drain", "d2", "--yes"); r.code != 0 || strings.Contains(r.out+r.err, keyword) {
-			t.Errorf("an owner that cannot count: %v", r)
-		}
-		file := s.write("keyword.conf", waitingConf{cluster: " " + keyword + " 300\n"}.String())
-		s.prints("d1", "push "+file, 7, keyword, "d2")
 	})
 	t.Run("primary", func(t *testing.T) {
 		s := queuedWaitingSite(t, waitingConf{primary: true}, onRaft)
@@ -79,4 +67,20 @@ func TestDrainCountsConnections(t *testing.T) {
 			t.Errorf("the keyword is refused for a primary, but: %v", r)
 		}
 	})
+}
+
+// A director of 0.11.0 gives no count, and keeps the keyword out of the cluster.
+func TestDrainCommandWithOlderRelease(t *testing.T) {
+	const keyword = "drain_connections"
+	needReleases(t)
+	s := queuedWaitingSite(t, waitingConf{}, onRaft)
+	s.install("d2", filepath.Join(os.Getenv(binEnv), lastRelease))
+	s.begin()
+	s.ctl("d1", "failover", "VI_A", "--to", "d2", "--yes")
+	s.connect("client", netip.AddrPortFrom(vip, localPort), "d2")
+	if r := s.tryCtl("d1", "drain", "d2", "--yes"); r.code != 0 || strings.Contains(r.out+r.err, keyword) {
+		t.Errorf("an owner that cannot count: %v", r)
+	}
+	file := s.write("keyword.conf", waitingConf{cluster: " " + keyword + " 300\n"}.String())
+	s.prints("d1", "push "+file, 7, keyword, "d2")
 }

@@ -69,7 +69,7 @@ func buildReleases(dir string) {
 	if selected("TestConnectionsOfRemovedServers") {
 		commits = append(commits, heldRelease)
 	}
-	if selected("TestSyncInMixedPair") {
+	if selected("TestSyncInMixedPair") || selected("TestDrainCommandWithOlderRelease") {
 		commits = append(commits, lastRelease)
 	}
 	if selected("TestSyncInMixedPairWithOlderReleases") {

@@ -33,7 +33,7 @@ import (
 //	etcd d1 error=…                                  an etcd has the store of d1, and is of no use to it
 //	session d1 10.0.0.254 up|down                    a BGP session; more: error=, todo=, flaps=, bfd=
 //	route d1 10.9.0.1 active med=100                 a route, withdrawn without med=; more: of=VI_1, pps=
-//	drain d1 WEB finishing conns=37 left=281s        a report for drain_connections; more: path=d2:blocked (several)
+//	drain d1 WEB finishing conns=37 left=281s        for drain_connections; more: path=d2:blocked
 //	quorum no
 //
 // In values "_" stands for a blank. Nodes live at 10.0.0.N:8470; d1 is asked.

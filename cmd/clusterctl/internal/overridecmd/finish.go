@@ -24,7 +24,7 @@ const (
 	seesMoveWithin = 2 * time.Second
 )
 
-// finishOutcome says what former owners do with their connections. Its fields are part of what -o json prints.
+// finishOutcome says what former owners do with their connections. -o json prints its fields.
 type finishOutcome struct {
 	// Finishing lists the former owners that still have connections.
 	Finishing []finishing.Progress `json:"finishing,omitempty"`
@@ -122,7 +122,8 @@ func glance(ctx context.Context, cl *api.Client, before *health.Status,
 	return o
 }
 
-// formerOwners reads the outcome of moves from a status. complete says that each former owner has seen its move.
+// formerOwners reads the outcome of moves from a status. complete says that each former owner has seen
+// its move.
 func formerOwners(st *health.Status, moves []directors.Move) (o finishOutcome, complete bool) {
 	complete = true
 	for _, m := range moves {

@@ -134,7 +134,8 @@ func TestDrainShowsCount(t *testing.T) {
 		return b.String()
 	}
 	got := show(script{0: owns, 1: finishes(37), 2: finishes(30), 3: finishes(20), 30: finishes(2), 60: done}, 0)
-	if want := line("37", "299") + "\n" + line("20", "296") + "\n" + hint + line("2", "270") + "\n"; got != want {
+	want := line("37", "299") + "\n" + line("20", "296") + "\n" + hint + line("2", "270") + "\n"
+	if got != want {
 		t.Errorf("a file gets\n%swant\n%s", got, want)
 	}
 	const erase = "\r\x1b[K"
@@ -161,7 +162,8 @@ func TestDrainWaitIsCutShort(t *testing.T) {
 		}
 		ctx, interrupt := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, interrupt)
-		if err := wait(ctx); !errors.Is(err, context.Canceled) || !strings.Contains(b.String(), "the drain goes on") {
+		err := wait(ctx)
+		if !errors.Is(err, context.Canceled) || !strings.Contains(b.String(), "the drain goes on") {
 			t.Errorf("an interruption gives %v and %q", err, b.String())
 		}
 	})

@@ -45,6 +45,9 @@ func (m *meter) update(text string, p finishing.Progress, now time.Time) {
 	if m.began.IsZero() {
 		m.began = now
 	}
+	if p.Connections == 0 && m.fellAt.IsZero() && now.Sub(m.began) < linesEvery {
+		return // the director is about to see the move, or to report the end
+	}
 	count := -1
 	if p.Active() {
 		count = p.Connections
@@ -52,8 +55,6 @@ func (m *meter) update(text string, p finishing.Progress, now time.Time) {
 			m.fellAt = now
 		}
 		m.count = count
-	} else if m.fellAt.IsZero() && now.Sub(m.began) < linesEvery {
-		return // the director is about to see the move
 	}
 	if count > 0 && !m.hinted && now.Sub(m.fellAt) >= stallsAfter {
 		m.hinted = true

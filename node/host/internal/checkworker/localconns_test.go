@@ -34,7 +34,8 @@ virtual_server 10.0.0.1 80 {
 		t.Fatal(found)
 	}
 	services := drainableServices(c)
-	for service, want := range map[string]bool{"10.0.0.1:443": true, "10.0.0.1:80": false, "10.0.0.2:5432": false} {
+	counts := map[string]bool{"10.0.0.1:443": true, "10.0.0.1:80": false, "10.0.0.2:5432": false}
+	for service, want := range counts {
 		if got := services.Has(netip.MustParseAddrPort(service)); got != want {
 			t.Errorf("%s counts: %v", service, got)
 		}
