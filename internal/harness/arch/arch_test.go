@@ -89,7 +89,7 @@ var layer = map[string][]string{
 	"node/host/numbers":    {"internal/program/scriptpolicy", "config", "node", "node/host/supervisor"},
 	"node/host/proc":       {"internal/program/dropin", "node", "config", "vrrp"},
 	"node/host/realserver": {"node/host/supervisor"},
-	"node/host/rtnetlink":  {"node/host/internal/neigh", "node/host/internal/nft", "node/host/clock", "node", "node/netstate", "config"},
+	"node/host/rtnetlink":  {"node/host/internal/keptaddr", "node/host/internal/neigh", "node/host/internal/nft", "node/host/clock", "node", "node/netstate", "config"},
 	"node/host/statedir":   {"internal/program/scriptpolicy", "cluster"},
 	"node/host/supervisor": {"internal/rules/stranded",
 		"internal/rules/fitness", "internal/program/dropin", "node/announce", "internal/program/control", "node/host/clock", "node/host/internal/asynclog",

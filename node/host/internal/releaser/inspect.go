@@ -1,7 +1,6 @@
 package releaser
 
 import (
-	"net/netip"
 	"slices"
 	"sync"
 
