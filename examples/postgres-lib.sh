@@ -1,5 +1,5 @@
 #!/bin/sh
-# Settings and functions that the other postgres-*.sh scripts share. See docs/follow-a-service.md.
+# Settings and functions that the other postgres-*.sh scripts share. See docs/databases.md.
 vip=192.168.2.240
 cluster=15/main # as pg_lsclusters shows it
 data=/var/lib/postgresql/$cluster

@@ -35,7 +35,7 @@ func newDesk(t *testing.T, page string, steps []manual.Step) *desk {
 	t.Helper()
 	w := newWorld(t, "d1", "d2", "d3", "rs1", "rs2", "client")
 	for _, h := range w.lab.Hosts() {
-		if slices.Contains(needed(page), "nginx") {
+		if slices.Contains(needed(page), "nginx") || slices.Contains(needed(page), "haproxy") {
 			break // the page has servers of its own
 		}
 		if strings.HasPrefix(h.Name(), "rs") {

@@ -24,7 +24,7 @@ var (
 const notRun = "testdata/manual-not-run.txt"
 
 // needs stands in a page whose commands need more than Linux: <!-- needs IPVS nginx -->. IPVS is
-// that of a guest; machines get a web server unless there is nginx.
+// that of a guest; machines get a web server unless there is nginx or HAProxy.
 var needs = regexp.MustCompile(`(?m)^<!-- needs (.+) -->$`)
 
 func needed(page string) []string {

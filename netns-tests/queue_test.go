@@ -48,7 +48,7 @@ var seconds = map[string]time.Duration{
 	"TestMessages": 60, "TestSlowNotifyScript": 50, "TestSplitBrainOfPartitionIsReported": 45,
 	"TestManual/docs-incidents.md": 45, "TestAlertsOfLargePoolAndSplitBrain": 40, "TestEtcdIsGone": 40,
 	"TestMajorityLost": 40, "TestOneOwnerByLease": 40, "TestManual/docs-operate.md": 40,
-	"TestManual/docs-follow-a-service.md-postgres": 50, "TestPostgresFormerPrimary": 60,
+	"TestManual/docs-databases.md-postgres": 50, "TestPostgresFormerPrimary": 60,
 	"TestWaitingClients/keyword": 35, "TestPrimary": 45, "TestPatroni": 65, "TestPatroniSoak": 120, "TestPatroniSilentSoak": 110,
 	"TestPatroniDeposedSoak":     120,
 	"TestDroppedDirectorReturns": 45, "TestVIPProbe": 75, "TestLostGateway": 40, "TestFaultyPort": 45,

@@ -13,7 +13,7 @@ import (
 // redisPrimaryConf returns the manual's file for Redis.
 func redisPrimaryConf(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/follow-a-service.md")
+	page, err := os.ReadFile("../docs/databases.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -101,7 +101,7 @@ func pages(t *testing.T) (out []string) {
 func headings(text string) map[string]bool {
 	out := map[string]bool{}
 	for _, m := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
-		out[anchor(m[1])] = true
+		out[anchor(link.ReplaceAllString(m[1], "]"))] = true // of a link, only the text counts
 	}
 	return out
 }

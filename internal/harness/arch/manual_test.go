@@ -50,6 +50,23 @@ func TestManualIsShort(t *testing.T) {
 	}
 }
 
+// Links from outside name the sections of follow-a-service.md. Each leads on, and TestLinks follows it.
+func TestSplitPageKeepsAnchors(t *testing.T) {
+	leadsOn := map[string]bool{}
+	for _, m := range heading.FindAllStringSubmatch(readPage(t, "../../../docs/follow-a-service.md"), -1) {
+		for at := range headings(m[0]) {
+			leadsOn[at] = link.MatchString(m[0])
+		}
+	}
+	for at := range strings.FieldsSeq(`a-vip-for-a-service clients-that-wait built-in-checks a-databases-primary
+		patroni redis-and-valkey postgresql-without-a-failover-manager scripts order-of-notify-scripts
+		shutdown-and-background-programs shared-variables limits`) {
+		if !leadsOn[at] {
+			t.Errorf("follow-a-service.md#%s is gone, or has no link to its new place", at)
+		}
+	}
+}
+
 // The messages, units and examples of the releases name these pages and sections.
 func TestReleasedPageNames(t *testing.T) {
 	for name := range strings.FieldsSeq(`automation backup compatibility directors etcd events examples/nginx-vip

@@ -1,6 +1,6 @@
 #!/bin/sh
 # postgres.sh HOST: gives this machine a name and its own PostgreSQL, as Debian's package and the
-# settings of docs/follow-a-service.md leave it.
+# settings of docs/databases.md leave it.
 set -e
 rm -f /etc/hostname /etc/postgresql /var/lib/postgresql # links to the real ones
 echo "$1" >/etc/hostname
