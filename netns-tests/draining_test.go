@@ -1,6 +1,7 @@
 package netnstests
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -38,6 +39,7 @@ func TestDrainKeepsConnections(t *testing.T) {
 					s.survive(after, contained, containers[d])
 				}, func() { closeAll(plain, contained) }
 			}
+			findings := s.findings()
 			stopPlain, stopContained := s.churn(localPort), s.churn(8081)
 			first, closeFirst := open("d1")
 			drain := s.drain("d1")
@@ -49,6 +51,11 @@ func TestDrainKeepsConnections(t *testing.T) {
 			s.onlyAnswer("d2", func() { first("new ARP requests") })
 			stopPlain, stopContained = s.churn(localPort), s.churn(8081)
 			s.comesToPrint(5*time.Second, "d2", "status", "HEALTHY", "d1 is finishing")
+			for _, f := range s.findings() {
+				if !slices.Contains(findings, f) {
+					s.Errorf("only during the drain, doctor finds %s", f)
+				}
+			}
 			s.stillWaits(drain)
 			closeFirst()
 			s.returns(drain)
@@ -71,6 +78,42 @@ func TestDrainKeepsConnections(t *testing.T) {
 			s.comesToPrint(5*time.Second, "d1", "events", "clients.draining", "clients.drained")
 		})
 	}
+}
+
+// findings returns the checks of doctor that find something, on either director.
+func (s drainingSite) findings() (list []string) {
+	for _, d := range pair {
+		var got struct {
+			Reports []struct{ Findings []finding }
+		}
+		s.check(json.Unmarshal([]byte(s.tryCtl(d, "doctor", "-o", "json").out), &got))
+		for _, f := range got.Reports[0].Findings {
+			if s.Logf("%s: %s", d, f.Found); strings.Contains(f.Found, "arp_ignore") {
+				s.Errorf("doctor objects to clusterd's own setting: %s", f.Found)
+			}
+			list = append(list, d+": "+f.Check)
+		}
+	}
+	return list
+}
+
+// A drain lasts longer than all timers of release_clients. A dead clusterd keeps its clients only for 30 s.
+func TestLongDrain(t *testing.T) {
+	s := newDrainingSite(t, waitingConf{cluster: drainFor(600)})
+	s.begin()
+	idle, busy := s.wait(localPort, "d1"), s.wait(localPort, "d1")
+	drain := s.drain("d1")
+	s.servesNew("d2")
+	s.signal(syscall.SIGKILL, s.worker("d1", "checker", nil))
+	for end := time.Now().Add(100 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
+		s.survive("a long drain", busy, "d1")
+	}
+	s.survive("a long drain", idle, "d1")
+	s.stillWaits(drain)
+	stop := s.churn(localPort)
+	s.kill("d1")
+	s.haveErrors(45*time.Second, slices.Concat(idle, busy))
+	stop()
 }
 
 // A push and a failback after a reboot are planned moves too. So is each move among three directors, two of which then

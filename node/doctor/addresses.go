@@ -150,7 +150,9 @@ func (p *patient) checkARP() {
 		if a.Is6() || p.announced(i) || i.UseVMAC != nil { // clusterd sets what a VMAC needs
 			return
 		}
-		if n := p.perInterface(dev, "arp_ignore"); n >= 3 {
+		hasHostScope := slices.ContainsFunc(i.Addresses(),
+			func(v config.Address) bool { return v.Prefix.Addr() == a && v.Scope == "host" })
+		if n := p.perInterface(dev, "arp_ignore"); n == 8 || n == 3 && hasHostScope {
 			p.add(Critical, setSysctl("net.ipv4.conf.all.arp_ignore=1",
 				dotted("net/ipv4/conf/"+dev+"/arp_ignore")+"=1"),
 				"arp_ignore is %d on %s, so ARP requests for %s get no reply", n, dev, a)

@@ -97,6 +97,7 @@ func (p *patient) checkNFTables() {
 	}
 	if found == "" {
 		p.checkUntrack()
+		p.checkDrain()
 		return
 	}
 	p.add(Warning, "", "%s", found).Note = note
@@ -129,6 +130,16 @@ func (p *patient) checkUntrack() {
 	if p.sysctl("kernel/modules_disabled") == 1 {
 		f.Note = "kernel.modules_disabled is 1. If a VIP has DNAT rules, list both modules in " +
 			"/etc/modules-load.d/quorate.conf, and reboot"
+	}
+}
+
+// checkDrain names the module that drain_connections needs on a new owner.
+func (p *patient) checkDrain() {
+	if p.lacksFeature("dup_netdev") {
+		f := p.add(Warning, "", "the kernel cannot load nft_dup_netdev, so drain_connections has no effect for a "+
+			"move to this director")
+		f.Why = "such a move breaks the former owner's connections"
+		f.Note = "install the module; clusterd uses it within a few seconds"
 	}
 }
 

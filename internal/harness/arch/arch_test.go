@@ -54,7 +54,7 @@ var layer = map[string][]string{
 	"node/doctor/firewall": {},
 	"node/host/evidence": {"internal/program/control", "config", "ipvs", "ipvs/kernel", "node/host/examine",
 		"node/host/generations", "node/host/statedir"},
-	"node/host/examine": {"internal/program/dropin", "node/host/stopscan", "node/host/internal/echo",
+	"node/host/examine": {"node/host/internal/keptaddr", "internal/program/dropin", "node/host/stopscan", "node/host/internal/echo",
 		"node/host/internal/neighbour", "node/host/internal/nft", "config", "ipvs", "ipvs/kernel", "node",
 		"node/doctor", "node/doctor/firewall", "node/host/frame", "node/host/generations", "node/host/judge",
 		"node/host/proc", "node/host/rtnetlink", "node/host/statedir", "vrrp"},

@@ -27,6 +27,7 @@ import (
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/node/doctor"
+	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/proc"
 )
 
@@ -150,6 +151,9 @@ func interfaces(f *doctor.Facts) {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
 				v.Addrs = append(v.Addrs, p)
 			}
+		}
+		if i.Flags&net.FlagLoopback != 0 {
+			v.Addrs = keptaddr.Without(v.Addrs)
 		}
 		f.Interfaces[i.Name] = v
 	}
