@@ -214,13 +214,26 @@ func (p *past) ownerBefore(t node.Entry) (who string, since time.Time) {
 			last = r
 		}
 	}
-	if who == "" && (heard == "" || last.who != t.Node) {
+	if who == "" && (heard == "" || p.mayHaveSent(last, heard, t)) {
 		who = last.who
 	}
 	if who == "" {
 		who = heard
 	}
 	return who, last.at
+}
+
+// mayHaveSent reports whether the last known owner can be the one that the takeover t replaced, although
+// no member has the address heard. A removed director's reign is in no journal, so it may have come between.
+func (p *past) mayHaveSent(last reign, heard string, t node.Entry) bool {
+	if _, err := netip.ParseAddr(last.who); err == nil {
+		return last.who == heard
+	}
+	lastAdvert := t.Time.Add(-t.Gap)
+	return last.who != t.Node && !slices.ContainsFunc(p.states, func(e node.Entry) bool {
+		left := e.Node == last.who && e.From == "MASTER" && e.Time.After(last.at)
+		return left && lastAdvert.Sub(e.Time) > noticeSpan
+	})
 }
 
 // handoverSpan is how long before the takeover t the previous owner may have yielded to it, as it does
