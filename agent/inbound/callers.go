@@ -45,7 +45,8 @@ var kinds = map[Why]struct {
 			"address does not belong to that host, its key was stolen: block the address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
 		"refused requests that use the revoked key of %s",
-		"block the source address, and find out who copied the old key from the director's state directory"},
+		"if the source is that director, it was restored from a copy older than its rekey, and must join " +
+			"again. Otherwise block the address, and find out who copied the key from the state directory"},
 	Impostor: {node.EventPortImpostor, 1, 1, "a host authenticates with the key of %s but identifies " +
 		"itself as another member",
 		"that host may be compromised. Run clusterctl member remove for the member that owns the key, and " +

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/api"
 	"quorate/api/apitest"
 	"quorate/api/health"
 	"quorate/internal/rules/fitness"
@@ -121,5 +122,41 @@ func TestLeaderThatOnlyOthersHear(t *testing.T) {
 	st := health.Merge("d1", list, apitest.Now)
 	if text, _ := st.Silence(list[1], list); st.Leader != "d2" || !strings.Contains(text, "firewall") {
 		t.Errorf("the leader is %q; %s", st.Leader, text)
+	}
+}
+
+// problemsOf returns the texts, advice and remedies of d1's status.
+func problemsOf(list []health.Report) (all string) {
+	for _, p := range health.Merge("d1", list, apitest.Now).Problems {
+		all += fmt.Sprintln(p.Text, p.Todo, p.Remedies)
+	}
+	return all
+}
+
+// After two directors have swapped addresses, each asks its own host for the other, and hears its former address.
+func TestSwappedAddresses(t *testing.T) {
+	list := reports(t, "node d1\nnode d2")
+	list[0].Status.Store.Leader, list[0].Status.Store.HasQuorum = 0, false
+	list[0].Status.Location = &api.Location{Missing: true, Unlisted: list[1].Member.Address}
+	list[0].Status.Instances = []node.InstanceStatus{{Name: "VI_1", State: "BACKUP", VIPs: []string{"10.0.0.100"},
+		Master: api.HostOf(list[0].Member)}}
+	list[1].Status, list[1].Failure, list[1].Err = nil, problem.NotListening, "connection refused"
+	got := problemsOf(list)
+	if !strings.Contains(got, "d1 now has its address") {
+		t.Errorf("the swap is not named:\n%s", got)
+	}
+	for _, wrong := range []string{"systemctl start clusterd", "d1 sent adverts"} {
+		if strings.Contains(got, wrong) {
+			t.Errorf("status says %q:\n%s", wrong, got)
+		}
+	}
+}
+
+func TestRestoredFromBeforeRekey(t *testing.T) {
+	list := reports(t, "node d1\nnode d2\nnode d3")
+	list[0].Status.Conditions = []node.Condition{{Kind: node.EventPortRekeyed, Case: "d2", Text: "refused"}}
+	list[1].Status, list[1].Failure, list[1].Err = nil, problem.WrongKey, "wrong key"
+	if got := problemsOf(list); !strings.Contains(got, "restored") || strings.Contains(got, "taken its IP address") {
+		t.Errorf("the restore is not named:\n%s", got)
 	}
 }

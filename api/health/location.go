@@ -10,6 +10,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
+	"quorate/cluster"
 	"quorate/internal/rules/problem"
 	"quorate/node"
 )
@@ -24,6 +25,17 @@ func (r Report) location() api.Location {
 
 // hasMoved reports whether a member's host is not at the address that the member list has.
 func (r Report) hasMoved() bool { return r.location().Missing || r.location().Unlisted != "" }
+
+// displacer returns the other member whose host now has this member's listed address, or "".
+func (r Report) displacer(reports []Report) string {
+	for _, o := range reports {
+		host := api.HostOf(cluster.Member{Address: o.location().Unlisted})
+		if o.Member.Name != r.Member.Name && host.IsValid() && host == api.HostOf(r.Member) {
+			return o.Member.Name
+		}
+	}
+	return ""
+}
 
 // addressCommand returns the command that announces a member's new address, or nil if that is unknown.
 func (r Report) addressCommand() []string {

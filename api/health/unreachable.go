@@ -24,6 +24,8 @@ func (s *Status) unreachable(r Report, reports []Report) Problem {
 	switch {
 	case r.Denied, r.Failure == problem.WrongKey, r.Failure == problem.Oversized, r.Failure == problem.NotUpgraded:
 		p.Cause = Cause{} // it answers, but not as a member
+	case r.displacer(reports) != "":
+		p.Cause = Cause{} // it was not asked
 	case r.Failure == problem.NotListening && len(ownedBy(r, reports)) == 0:
 		p.Cause = problem.Because(name, problem.Stopped, problem.Killed, problem.WorkerDied)
 		p.fix(name, "systemctl", "start", "clusterd")
@@ -76,6 +78,9 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	switch {
 	case failure == problem.Oversized:
 		return r.Err, api.Intruded(name)
+	case r.displacer(reports) != "":
+		return fmt.Sprintf("%s cannot be reached, because %s now has its address %s", name, r.displacer(reports),
+			host), "on " + name + ": clusterctl status"
 	case r.GivenUp != "":
 		s.split = fmt.Sprintf("%s says: %s", name, r.GivenUp) // one word is no proof
 		return s.split, api.JoinAnew(reports[slices.IndexFunc(reports,
@@ -90,6 +95,11 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		replace := "run clusterctl member replace " + shellescape.Quote(name)
 		if !s.canReplaceMembers() {
 			replace = `follow "Rejoin a director" in docs/incidents.md`
+		}
+		if r.usesRevokedKey(reports) {
+			return text, fmt.Sprintf("a host uses the former key of %[1]s. If %[1]s was restored from a copy "+
+				"older than its rekey, its present key is gone: %[2]s. Otherwise that key was stolen",
+				shellescape.Quote(name), replace)
 		}
 		return text, fmt.Sprintf("that host cannot prove that it is %[1]s. If %[1]s was reinstalled or "+
 			"lost its state directory, its key is gone: %[3]s. Otherwise, "+
@@ -174,6 +184,15 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			"(clusterctl doctor). If it replies, check that no firewall blocks TCP %[3]s. Then check the "+
 			"daemon %[2]s",
 			host, service, addr)
+}
+
+// usesRevokedKey reports whether another member refuses requests with a former key of this one.
+func (r Report) usesRevokedKey(reports []Report) bool {
+	return slices.ContainsFunc(reports, func(o Report) bool {
+		return o.Status != nil && slices.ContainsFunc(o.Status.Conditions, func(c node.Condition) bool {
+			return c.Kind == node.EventPortRekeyed && string(c.Case) == r.Member.Name
+		})
+	})
 }
 
 // checkFirewall is the remedy for a host that may drop all incoming traffic.

@@ -222,6 +222,9 @@ func vipLine(name string, cs []claim, reports []Report) VIPLine {
 		// not.
 		for _, r := range reports {
 			denies := slices.ContainsFunc(cs, func(c claim) bool { return c.node == r.Member.Name && c.live })
+			if r.location().Missing && heard == api.HostOf(r.Member) {
+				continue // its host no longer has that address
+			}
 			if r.Sends(heard) && denies {
 				l.denies = r.Member.Name
 			} else if r.Sends(heard) {
