@@ -61,7 +61,7 @@ rejected, your edits remain in the file named in the error message.`,
 				console.Say(c.Out, "unchanged  nothing was pushed\n")
 				return nil
 			}
-			p.ifRev = g.Number
+			p.ifRev, p.name = g.Number, g.Main
 			if err := p.pushFile(cmd.Context(), path); err != nil {
 				if p.local {
 					console.Say(c.Err, "your edits are saved in %s; to retry: clusterctl push %s --local\n",

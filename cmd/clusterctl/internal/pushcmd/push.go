@@ -34,6 +34,7 @@ type pusher struct {
 	yes   bool
 	local bool
 	watch time.Duration
+	name  string // of the configuration, if the pushed file is only a temporary copy
 }
 
 func (p *pusher) addFlags(cmd *cobra.Command) {
@@ -145,6 +146,9 @@ func (p *pusher) pushFile(ctx context.Context, path string) error {
 		}), nil)
 	}
 	p.req.Main, p.req.Files = main, files
+	if p.name != "" && len(files) == 1 { // an include is found relative to the file's real name
+		p.req.Main, p.req.Files = p.name, config.Files{p.name: files[main]}
+	}
 	if err := p.refuseHostFile(ctx, cl, st); err != nil {
 		return err
 	}
