@@ -97,6 +97,10 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 			if err := confirmRemoval(ctx, c, cl, st, args[0], yes); err != nil {
 				return err
 			}
+			var listed []string
+			if g, err := cl.Generation(ctx, 0); err == nil { // a removed director would no longer answer
+				listed = listedAsUnicastPeer(g.Generation, st, args[0])
+			}
 			m, err := cl.RemoveMember(ctx, args[0])
 			if err != nil {
 				return err
@@ -104,6 +108,10 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 			users, _ := cl.Users(ctx) // only for a hint: the removal has succeeded
 			return c.Print(m, func(w io.Writer) {
 				console.Say(w, "removed %s (%s)\n", m.Name, m.Address)
+				if len(listed) > 0 {
+					console.Say(w, "unicast_peer still lists %s. Unless a router keeps that address, delete it "+
+						"on a remaining director: clusterctl edit\n", strings.Join(listed, ", "))
+				}
 				for _, u := range users {
 					if strings.Contains(u.By+" ", "@"+m.Name+" ") {
 						console.Say(w, "user %s (%s) was created on %s and still has access. If that "+

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"quorate/api/health"
+	"quorate/cluster"
 	"quorate/cmd/clusterctl/internal/reloadcmd"
 	"quorate/config"
 )
@@ -45,6 +46,29 @@ func ownPeers(now reloadcmd.Cluster, self string) []netip.Addr {
 func addressesOf(n health.NodeLine) []netip.Addr {
 	address, _ := netip.ParseAddrPort(n.Address)
 	return append(slices.Clone(n.Sources), address.Addr())
+}
+
+// listedAsUnicastPeer returns the addresses of a member to which the other directors send unicast adverts.
+func listedAsUnicastPeer(g cluster.Generation, st *health.Status, name string) (listed []string) {
+	at := slices.IndexFunc(st.Nodes, func(n health.NodeLine) bool { return n.Name == name })
+	if at < 0 {
+		return nil
+	}
+	for _, n := range st.Nodes {
+		if n.Name == name || n.Witness {
+			continue
+		}
+		cfg, _ := config.Parse(g.Main, config.Files(g.Files), config.Options{ConfigID: n.Name, Outline: true})
+		for _, in := range cfg.Instances {
+			for _, p := range in.UnicastPeers {
+				if slices.Contains(addressesOf(st.Nodes[at]), p.Addr) {
+					listed = append(listed, p.Addr.String())
+				}
+			}
+		}
+	}
+	slices.Sort(listed)
+	return slices.Compact(listed)
 }
 
 func hostAddresses() (list []netip.Addr) {
