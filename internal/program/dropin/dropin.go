@@ -18,6 +18,15 @@ const (
 	Version = "Keepalived v2.2.7 (quorate)"
 )
 
+// Program is where the distributions install keepalived.
+const Program = "/usr/sbin/keepalived"
+
+// IsLink reports whether a program is a link to clusterd, as the package quorate-keepalived makes of Program.
+func IsLink(program string) bool {
+	target, _ := os.Readlink(program)
+	return filepath.Base(target) == "clusterd"
+}
+
 // DefaultFile returns the configuration that a keepalived reads without -f. A build from source, which is installed
 // below /usr/local, looks there first. root is the prefix of its files.
 func DefaultFile(root, program string) string {

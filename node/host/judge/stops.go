@@ -42,7 +42,18 @@ const initScript = "/etc/init.d/keepalived"
 
 // StopWarning returns the warning for a Stop, given the result of StopWorks. ok is false if the command works.
 func StopWarning(s stopscan.Stop, works bool) (d config.Diagnostic, ok bool) {
+	return stopWarning(s, works, dropin.Program)
+}
+
+// hintInstalled replaces the advice to install the package on a host that has it.
+const hintInstalled = "quorate-keepalived is installed, but clusterd does not depend on keepalived.service yet. " +
+	"If that service is running, run clusterctl take-over; otherwise start it"
+
+func stopWarning(s stopscan.Stop, works bool, keepalived string) (d config.Diagnostic, ok bool) {
 	d = s.Diagnostic()
+	if s.Program != stopscan.InitScript && dropin.IsLink(keepalived) {
+		d.Hint = hintInstalled
+	}
 	if st, err := os.Stat(initScript); s.Program == stopscan.InitScript && (err != nil || st.Mode()&0o111 == 0) {
 		d.Code = "no-init-script"
 		d.Message += "; " + initScript + " is missing or not executable"
