@@ -60,7 +60,7 @@ func TestDrainCommandWaits(t *testing.T) {
 		}
 		select {
 		case r := <-ended:
-			bad := r.mismatch([]string{four, "nginx -s reload", "d1 has no connection to VI_B left"})
+			bad := r.mismatch([]string{four, "keepalive_time", "d1 has no connection to VI_B left"})
 			if bad != "" || r.code != 0 {
 				t.Errorf("%s: %v", bad, r)
 			}

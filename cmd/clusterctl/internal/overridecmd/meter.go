@@ -14,8 +14,8 @@ const (
 	linesEvery = 3 * time.Second
 	// stallsAfter is when a count that does not fall gets idleHint.
 	stallsAfter = 10 * time.Second
-	idleHint    = `idle keep-alive clients do not leave by themselves. To close their connections cleanly, ` +
-		`run "nginx -s reload" or reload HAProxy on `
+	idleHint    = "keep-alive clients do not leave by themselves. nginx closes their connections after " +
+		"keepalive_time and keepalive_timeout. With HAProxy, run systemctl reload haproxy on "
 )
 
 // meter shows how the connections of a drained director fall: in one line on a terminal, and otherwise in a
