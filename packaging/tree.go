@@ -61,7 +61,8 @@ func (r *release) sharedFiles(stage, native string) (all []file, err error) {
 	for _, pattern := range []string{
 		"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md",
 		"docs/*.*", "docs/contributing/*", "docs/examples/*", "docs/reference/*", "docs/zh/*",
-		"examples/*.conf", "examples/*.sh", "examples/routers/*", "deploy/prometheus/quorate.rules.yml",
+		"examples/*.conf", "examples/*.nft", "examples/*.sh", "examples/routers/*",
+		"deploy/prometheus/quorate.rules.yml",
 		"deploy/container/*", "node/host/README.md", "netns-tests/README.md", "netns-tests/scenarios/*.txt",
 	} {
 		files[pattern] = docDir + strings.TrimSuffix(pattern, path.Base(pattern))
