@@ -133,13 +133,13 @@ func problemsOf(list []health.Report) (all string) {
 	return all
 }
 
-// After two directors have swapped addresses, each asks its own host for the other, and hears its former address.
+// After a swap of addresses, each director asks its own host for the other, and hears its former address.
 func TestSwappedAddresses(t *testing.T) {
 	list := reports(t, "node d1\nnode d2")
 	list[0].Status.Store.Leader, list[0].Status.Store.HasQuorum = 0, false
 	list[0].Status.Location = &api.Location{Missing: true, Unlisted: list[1].Member.Address}
-	list[0].Status.Instances = []node.InstanceStatus{{Name: "VI_1", State: "BACKUP", VIPs: []string{"10.0.0.100"},
-		Master: api.HostOf(list[0].Member)}}
+	list[0].Status.Instances = []node.InstanceStatus{{Name: "VI_1", State: "BACKUP",
+		VIPs: []string{"10.0.0.100"}, Master: api.HostOf(list[0].Member)}}
 	list[1].Status, list[1].Failure, list[1].Err = nil, problem.NotListening, "connection refused"
 	got := problemsOf(list)
 	if !strings.Contains(got, "d1 now has its address") {
@@ -156,7 +156,8 @@ func TestRestoredFromBeforeRekey(t *testing.T) {
 	list := reports(t, "node d1\nnode d2\nnode d3")
 	list[0].Status.Conditions = []node.Condition{{Kind: node.EventPortRekeyed, Case: "d2", Text: "refused"}}
 	list[1].Status, list[1].Failure, list[1].Err = nil, problem.WrongKey, "wrong key"
-	if got := problemsOf(list); !strings.Contains(got, "restored") || strings.Contains(got, "taken its IP address") {
+	got := problemsOf(list)
+	if !strings.Contains(got, "restored") || strings.Contains(got, "taken its IP address") {
 		t.Errorf("the restore is not named:\n%s", got)
 	}
 }

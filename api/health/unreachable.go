@@ -79,8 +79,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	case failure == problem.Oversized:
 		return r.Err, api.Intruded(name)
 	case r.displacer(reports) != "":
-		return fmt.Sprintf("%s cannot be reached, because %s now has its address %s", name, r.displacer(reports),
-			host), "on " + name + ": clusterctl status"
+		return fmt.Sprintf("%s cannot be reached, because %s now has its address %s", name,
+			r.displacer(reports), host), "on " + name + ": clusterctl status"
 	case r.GivenUp != "":
 		s.split = fmt.Sprintf("%s says: %s", name, r.GivenUp) // one word is no proof
 		return s.split, api.JoinAnew(reports[slices.IndexFunc(reports,

@@ -58,8 +58,8 @@ func TestSplitPageKeepsAnchors(t *testing.T) {
 			leadsOn[at] = link.MatchString(m[0])
 		}
 	}
-	for at := range strings.FieldsSeq(`a-vip-for-a-service clients-that-wait built-in-checks a-databases-primary
-		patroni redis-and-valkey postgresql-without-a-failover-manager scripts order-of-notify-scripts
+	for at := range strings.FieldsSeq(`a-vip-for-a-service clients-that-wait built-in-checks
+		a-databases-primary patroni redis-and-valkey postgresql-without-a-failover-manager scripts order-of-notify-scripts
 		shutdown-and-background-programs shared-variables limits`) {
 		if !leadsOn[at] {
 			t.Errorf("follow-a-service.md#%s is gone, or has no link to its new place", at)

@@ -46,8 +46,8 @@ func StopWarning(s stopscan.Stop, works bool) (d config.Diagnostic, ok bool) {
 }
 
 // hintInstalled replaces the advice to install the package on a host that has it.
-const hintInstalled = "quorate-keepalived is installed, but clusterd does not depend on keepalived.service yet. " +
-	"If that service is running, run clusterctl take-over; otherwise start it"
+const hintInstalled = "quorate-keepalived is installed, but clusterd does not depend on " +
+	"keepalived.service yet. If that service is running, run clusterctl take-over; otherwise start it"
 
 func stopWarning(s stopscan.Stop, works bool, keepalived string) (d config.Diagnostic, ok bool) {
 	d = s.Diagnostic()

@@ -109,8 +109,8 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 			return c.Print(m, func(w io.Writer) {
 				console.Say(w, "removed %s (%s)\n", m.Name, m.Address)
 				if len(listed) > 0 {
-					console.Say(w, "unicast_peer still lists %s. Unless a router keeps that address, delete it "+
-						"on a remaining director: clusterctl edit\n", strings.Join(listed, ", "))
+					console.Say(w, "unicast_peer still lists %s. Unless a router keeps that address, "+
+						"delete it on a remaining director: clusterctl edit\n", strings.Join(listed, ", "))
 				}
 				for _, u := range users {
 					if strings.Contains(u.By+" ", "@"+m.Name+" ") {
