@@ -230,7 +230,7 @@ func TestNginx(t *testing.T) {
 		}
 
 		owner, backup := s.settled()
-		s.comesToPrint(5*time.Second, owner, "status", either(cluster, "!", "")+"release_clients has no effect")
+		s.comesToPrint(5*time.Second, owner, "status", either(cluster, "!", "")+"drain_connections has no effect")
 		worker := s.worker(owner, "vrrp", nil)
 		faults := s.childFaults(worker)
 		s.harmless("reloads and a stall of nginx", owner, func() {
