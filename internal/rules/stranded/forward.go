@@ -43,6 +43,10 @@ type Forward struct {
 type Passage struct {
 	MAC   MAC
 	Conns []Conn
+	// Addr is the director's own address on the interface with MAC, if it has published one. Unheard says that
+	// only the rules of a previous worker name the director.
+	Addr    netip.Addr
+	Unheard bool
 }
 
 // Forwarded answers a Forward.
@@ -91,6 +95,7 @@ const (
 // passage is a finishing director. Its connections are never taken out, so that their last packets arrive too.
 type passage struct {
 	mac     MAC
+	addr    netip.Addr
 	until   time.Duration
 	adopted bool // its director has not been heard yet
 	list    *listCopy
@@ -156,6 +161,10 @@ func (m *Machine) choosePassages(v *vip) {
 		if at := slices.IndexFunc(f.passages, isIts); at >= 0 {
 			p = f.passages[at]
 		}
+		if slices.Equal(e.Host.MAC, e.Port) && e.Host.Addr != p.addr {
+			p.addr, f.stale = e.Host.Addr, true
+		}
+		f.stale = f.stale || p.adopted
 		if p.list != c {
 			p.list, p.sums = c, [pageCount]uint32{}
 		}
@@ -195,7 +204,8 @@ func (m *Machine) forward(v *vip, isBeat bool) {
 		if f.stage == passing {
 			conns = p.untold(v)
 		}
-		a.To, hasNews = append(a.To, Passage{p.mac, conns}), hasNews || len(conns) > 0
+		a.To = append(a.To, Passage{MAC: p.mac, Conns: conns, Addr: p.addr, Unheard: p.adopted})
+		hasNews = hasNews || len(conns) > 0
 	}
 	if !hasNews && !isBeat {
 		return

@@ -61,7 +61,7 @@ func ForwardsTo(vip netip.Addr) (macs []stranded.MAC, exists bool) {
 	if err != nil {
 		return nil, false
 	}
-	sets, _ := c.GetSets(tableFor(vip, nftables.TableFamilyNetdev)) // it fails without the table
+	sets, _ := c.GetSets(tableFor(vip, forwardFamily(vip))) // it fails without the table
 	for _, s := range sets {
 		digits, isPassage := strings.CutPrefix(s.Name, passagePrefix)
 		if mac, _ := hex.DecodeString(digits); isPassage && len(mac) == len(stranded.MAC{}) {
@@ -72,19 +72,20 @@ func ForwardsTo(vip netip.Addr) (macs []stranded.MAC, exists bool) {
 }
 
 // Unforward performs stranded.Unforward.
-func Unforward(vip netip.Addr) error { return removeTable(tableFor(vip, nftables.TableFamilyNetdev)) }
+func Unforward(vip netip.Addr) error { return removeTable(tableFor(vip, forwardFamily(vip))) }
 
 // Forward performs stranded.Forward on the interface with an index.
 func Forward(a stranded.Forward, index int) error {
 	had, exists := ForwardsTo(a.VIP.Addr)
+	t := tableFor(a.VIP.Addr, forwardFamily(a.VIP.Addr))
 	if !exists && !a.Rewrite {
-		return errors.New("another program has removed the nftables table " + newDrainTable(nil, a).t.Name)
+		return errors.New("another program has removed the nftables table " + t.Name)
 	}
 	c, err := fenceTransaction()
 	if err != nil {
 		return err
 	}
-	d := newDrainTable(c, a)
+	d := newDrainTable(c, t, a)
 	if a.Rewrite {
 		d.rewrite(index, had, exists)
 		d.flush()
@@ -99,13 +100,15 @@ func Forward(a stranded.Forward, index int) error {
 }
 
 // ProbeForward returns the error that Forward would have on this kernel. Like ProbeUntrack, it changes nothing.
-func ProbeForward() error {
+func ProbeForward() error { return probeForward(forwardFamily(netip.IPv4Unspecified())) }
+
+func probeForward(f nftables.TableFamily) error {
 	c, err := fenceTransaction()
 	if err != nil {
 		return err
 	}
 	vip := stranded.VIP{Addr: netip.IPv4Unspecified(), Link: "lo"}
-	d := newDrainTable(c, stranded.Forward{VIP: vip, To: []stranded.Passage{{}}})
+	d := newDrainTable(c, tableFor(vip.Addr, f), stranded.Forward{VIP: vip, To: []stranded.Passage{{Addr: vip.Addr}}})
 	d.rewrite(loopback, nil, false)
 	c.CreateTable(d.t)
 	if d.flush(); errors.Is(d.err, unix.EEXIST) {
@@ -125,8 +128,7 @@ type drainTable struct {
 	err     error
 }
 
-func newDrainTable(c *nftables.Conn, a stranded.Forward) *drainTable {
-	t := tableFor(a.VIP.Addr, nftables.TableFamilyNetdev)
+func newDrainTable(c *nftables.Conn, t *nftables.Table, a stranded.Forward) *drainTable {
 	return &drainTable{Forward: a, family: familyOf(a.VIP.Addr), c: c, t: t,
 		ingress: &nftables.Chain{Table: t, Name: "ingress"}}
 }
@@ -183,9 +185,13 @@ func (d *drainTable) note(s *nftables.Set) terms {
 
 // rewrite replaces the rules and the deadline. had are the directors of an existing table.
 func (d *drainTable) rewrite(index int, had []stranded.MAC, exists bool) {
-	if exists {
+	switch {
+	case exists:
 		d.c.FlushChain(d.ingress)
-	} else {
+	case d.isRouted():
+		d.c.AddChain(&nftables.Chain{Table: d.c.AddTable(d.t), Name: d.ingress.Name, Type: nftables.ChainTypeFilter,
+			Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(fencePriority)})
+	default:
 		d.c.AddChain(&nftables.Chain{Table: d.c.AddTable(d.t), Name: d.ingress.Name, Type: nftables.ChainTypeFilter,
 			Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityRef(fencePriority), Device: d.VIP.Link})
 	}
@@ -203,6 +209,10 @@ func (d *drainTable) rewrite(index int, had []stranded.MAC, exists bool) {
 		passages = append(passages, d.create(d.passage(p.MAC)))
 	}
 	d.keepNewClients(vip, passages)
+	if d.isRouted() {
+		d.routeOn(passages, index)
+		return
+	}
 	d.passOn(vip, passages, index)
 }
 

@@ -40,6 +40,7 @@ func (r *Releaser) inspect(vips []stranded.VIP) stranded.Inspection {
 	refusal := r.kernel.run()
 	r.remarks.failed(probing, refusal)
 	var missing []string
+	var familyRefusal error
 	for _, v := range vips {
 		if _, known := ports[v.Link]; !known {
 			ports[v.Link] = portOf(v.Link)
@@ -47,6 +48,8 @@ func (r *Releaser) inspect(vips []stranded.VIP) stranded.Inspection {
 		ready := stranded.Readiness{Port: ports[v.Link]}
 		if refusal != nil {
 			ready.CannotForward = stranded.NoForwarding
+		} else if err := nft.CheckForward(v.Addr); err != nil {
+			ready.CannotForward, familyRefusal = stranded.NoForwarding, err
 		}
 		settings := keptaddr.Missing(v.Addr, v.Link, networks)
 		switch {
@@ -57,6 +60,7 @@ func (r *Releaser) inspect(vips []stranded.VIP) stranded.Inspection {
 		}
 		found[v.Addr] = ready
 	}
+	r.remarks.failed(forwarding6, familyRefusal)
 	slices.Sort(missing)
 	if r.hasInspected.Swap(true) { // at first, the vrrp worker may not have applied the configuration yet
 		r.remarks.unsilent(slices.Compact(missing))
