@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -65,6 +66,31 @@ func TestDemo(t *testing.T) {
 				t.Error("the owner was cut off from the client and the report knows of no lost request")
 			}
 		})
+	}
+}
+
+// An ordinary user sees drain_connections work. That includes kernels that let no nftables rule change a packet in
+// a user namespace.
+func TestDemoDrains(t *testing.T) {
+	t.Parallel()
+	needLab(t)
+	occupy(t, inNamespaces, 35*time.Second)
+	keep, err := os.MkdirTemp("/tmp", "quorate-drains-") // the user cannot enter t.TempDir
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(keep) })
+	if err := os.Chmod(keep, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), program(t, "clusterctl"), "demo", "--level", "vip", "--keep", keep)
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{"PATH=/usr/bin:/bin"}, ordinaryUser(t)
+	out, err := cmd.CombinedOutput()
+	want := regexp.MustCompile(`(?s)clusterctl drain d1.*d1 is finishing [1-9].*d1 has no connection to WEB left` +
+		`.*during the drain were served by [^\n]*d2 [1-9].*d1 is powered off.*d1 loses power` +
+		`.*undrained: 0 broken connections among 8 downloads.*d1 finished [1-8] downloads after the VIP had left`)
+	if err != nil || !want.Match(out) {
+		t.Errorf("%v; want %s in:\n%s", err, want, out)
 	}
 }
 

@@ -14,6 +14,21 @@ import (
 	"quorate/internal/harness/testenv"
 )
 
+// ordinaryUser returns the attributes of a process without root.
+func ordinaryUser(t *testing.T) *syscall.SysProcAttr {
+	t.Helper()
+	const nobody = 65534
+	// The lab of an ordinary user is a namespace that knows this one user, as root.
+	known, err := os.ReadFile("/proc/self/uid_map")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if regexp.MustCompile(`^\s*0\s+[1-9]\d*\s+1\s*$`).Match(known) {
+		return nil
+	}
+	return &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+}
+
 // An ordinary user plays a scenario on real kernels, in namespaces and with guests: no root, no
 // /dev/net/tun; a cable that is pulled is noticed and one that is plugged in again too.
 func TestOrdinaryUser(t *testing.T) {
@@ -82,13 +97,7 @@ check
 			t.Fatal(err)
 		}
 	}
-	const nobody = 65534
-	// The lab of an ordinary user is a namespace that knows this one user, as root.
-	known, err := os.ReadFile("/proc/self/uid_map")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ordinary := regexp.MustCompile(`^\s*0\s+[1-9]\d*\s+1\s*$`).Match(known)
+	user := ordinaryUser(t)
 	for _, c := range []struct {
 		name, backend string
 		before        []string
@@ -112,9 +121,7 @@ check
 				cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 				cmd.Dir = dir
 				cmd.Env = append(os.Environ(), "HOME=/", "TMPDIR=/tmp")
-				if !ordinary {
-					cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-				}
+				cmd.SysProcAttr = user
 				cmd.WaitDelay = 10 * time.Second
 				out, err := cmd.CombinedOutput()
 				if err == nil && strings.Contains(string(out), "PASS cable") {

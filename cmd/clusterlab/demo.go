@@ -21,6 +21,10 @@ demo pushes examples/lvs-dr.conf, cuts the power of the VIP's owner, and shows
 what the client saw. It does not touch this machine's network, and Ctrl-C
 removes the lab.
 
+Without IPVS, or with --level vip, each director runs a web server instead.
+Before it cuts the power, that demo shows drain_connections: it drains and
+reboots the owner during slow downloads, and counts the broken connections.
+
 You do not need root if user namespaces are allowed. The exit code is 0 if the
 client was served again and no connection that should survive was lost.
 

@@ -85,6 +85,7 @@ gap        3.61 s from the first lost request (+0.10 s) until losses ended (+3.7
 client     got no CPU time for 3.60 s, starting at +0.10 s; it measured nothing meanwhile
 held open  16 connections were open before the fault, 16 survived
 served by  rs1 1 rs2 1
+see also   clusterctl demo --level vip: reboot a web server's host without a broken connection
 capture    /k/lan.pcapng   (tshark -r /k/lan.pcapng -Y 'vrrp || arp')
 logs       /k
 result     ok: the client was served again

@@ -11,6 +11,9 @@
 //	uml     the same lab on a User Mode Linux kernel of its own, for its IPVS
 //	vip     network namespaces without IPVS: only the virtual IP is shown, each director has a web server
 //
+// At level vip, the default fault is preceded by its planned counterpart: the owner is drained, rebooted and
+// undrained during slow downloads (maintenance.go). A kernel that cannot do that skips the step.
+//
 // A guest needs a whole CPU. The host measures how long the guest waits for one (cpu.go). If it waits
 // most of the time before it has a result, [Auto] stops it and starts again at level vip (guest.go). With
 // an explicit level, or where there is no lower one, the demo only warns.

@@ -30,6 +30,7 @@ type report struct {
 	survived   int   // and are after it
 	died       error // what the last of the others ended with
 	pcap, logs string
+	planned    *maintenance // nil if the demo has none
 }
 
 // line is one line of the time line.
@@ -42,7 +43,9 @@ type line struct {
 func (r *report) timeline() []line {
 	var out []line
 	add := func(at time.Duration, format string, args ...any) {
-		out = append(out, line{at - r.hit, fmt.Sprintf(format, args...)})
+		if r.planned == nil || at >= r.planned.undrained { // the drain was shown as it happened
+			out = append(out, line{at - r.hit, fmt.Sprintf(format, args...)})
+		}
 	}
 	for _, m := range r.moves {
 		if m.has {
@@ -107,11 +110,9 @@ func (r *report) write(w io.Writer) error {
 		fmt.Fprintf(&b, "held open  %d connections were open before the fault, %d survived\n", r.held,
 			r.survived)
 	}
-	fmt.Fprintf(&b, "served by ")
-	for _, server := range slices.Sorted(maps.Keys(m.Served)) {
-		fmt.Fprintf(&b, " %s %d", server, m.Served[server])
-	}
-	fmt.Fprintf(&b, "\ncapture    %s   (tshark -r %[1]s -Y 'vrrp || arp')\nlogs       %[2]s\n",
+	fmt.Fprintf(&b, "served by  %s\n", servedBy(m))
+	r.planned.write(&b)
+	fmt.Fprintf(&b, "capture    %s   (tshark -r %[1]s -Y 'vrrp || arp')\nlogs       %[2]s\n",
 		r.pcap, r.logs)
 	problem := r.problem()
 	if problem == nil {
@@ -123,6 +124,15 @@ func (r *report) write(w io.Writer) error {
 		return fmt.Errorf("report: %w", err)
 	}
 	return problem
+}
+
+// servedBy lists each server with its number of answers.
+func servedBy(m lab.Summary) string {
+	var parts []string
+	for _, server := range slices.Sorted(maps.Keys(m.Served)) {
+		parts = append(parts, fmt.Sprintf("%s %d", server, m.Served[server]))
+	}
+	return strings.Join(parts, " ")
 }
 
 // writeGap prints the time from the first lost request to the recovery. Summary.Gap would understate it: a
@@ -161,5 +171,5 @@ func (r *report) problem() error {
 		return fmt.Errorf("%d of %d open connections were lost in the failover: %w", r.held-r.survived, r.held,
 			r.died)
 	}
-	return nil
+	return r.planned.problem()
 }

@@ -158,6 +158,12 @@ func (s *session) play(ctx context.Context) (*report, error) {
 		return nil, err
 	}
 	s.say("vip", "%s is on %s", vip, old)
+	var planned *maintenance
+	if s.showsMaintenance() {
+		if planned, err = s.maintain(ctx, old, next); err != nil {
+			return nil, err
+		}
+	}
 
 	loading, stopLoading := context.WithCancel(ctx)
 	defer stopLoading()
@@ -192,7 +198,7 @@ func (s *session) play(ctx context.Context) (*report, error) {
 	if err := poll.Sleep(ctx, watchAfter); err != nil {
 		return nil, err
 	}
-	rep := &report{fault: s.Fault, hit: hit, began: s.began, from: old, held: len(s.held)}
+	rep := &report{fault: s.Fault, hit: hit, began: s.began, from: old, held: len(s.held), planned: planned}
 	if err := s.waitSuccessor(ctx, next, rep); err != nil {
 		return nil, err
 	}
@@ -265,6 +271,11 @@ func (s *session) serve() error {
 		if _, err := lab.Serve(s.lab.Host(h.name), lab.TCP, 80); err != nil { // until this process ends
 			return err
 		}
+		if s.showsMaintenance() {
+			if err := serveDownloads(s.lab.Host(h.name)); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -281,6 +292,9 @@ func (s *session) example() (string, error) {
 	}
 	if s.Fault == Route && s.level == VIP {
 		b = append(b, healOn...)
+	}
+	if s.showsMaintenance() {
+		b = append(b, drainOn...)
 	}
 	path := filepath.Join(netns.Scratch, name)
 	return path, os.WriteFile(path, b, 0o644)

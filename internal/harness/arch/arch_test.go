@@ -118,7 +118,7 @@ var layer = map[string][]string{
 	"sim/uml":     {},
 	"sim/demo": {"internal/harness/lab", "internal/harness/poll",
 		"node/announce", "internal/harness/routerlab", "sim/held", "sim/machine", "sim/netns", "sim/uml", "examples", "api", "ipvs",
-		"ipvs/kernel"},
+		"ipvs/kernel", "api/health", "internal/rules/stranded"},
 	"api/apitest": {"internal/rules/stranded",
 		"vrrp", "node/announce", "api", "cluster", "node", "api/health"},
 	"api/live": {"internal/rules/finishing",
