@@ -108,7 +108,8 @@ func probeForward(f nftables.TableFamily) error {
 		return err
 	}
 	vip := stranded.VIP{Addr: netip.IPv4Unspecified(), Link: "lo"}
-	d := newDrainTable(c, tableFor(vip.Addr, f), stranded.Forward{VIP: vip, To: []stranded.Passage{{Addr: vip.Addr}}})
+	d := newDrainTable(c, tableFor(vip.Addr, f),
+		stranded.Forward{VIP: vip, To: []stranded.Passage{{Addr: vip.Addr}}})
 	d.rewrite(loopback, nil, false)
 	c.CreateTable(d.t)
 	if d.flush(); errors.Is(d.err, unix.EEXIST) {

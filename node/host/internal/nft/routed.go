@@ -12,12 +12,12 @@ import (
 )
 
 // Recent kernels refuse rules that write to a header in a user namespace, such as that of an unprivileged
-// container or of the demo. There the table of an IPv4 VIP has the family ip, and the kernel routes each packet
-// to the former owner's own address. It differs from the netdev table in two ways:
+// container or of the demo. There the table of an IPv4 VIP has the family ip, and the kernel routes each
+// packet to the former owner's own address. It differs from the netdev table in two ways:
 //
 //   - The packets pass this host's output chains, untracked.
-//   - They lack the mark stranded.PassedTTL. Instead, nothing that comes from a finishing director is passed on,
-//     and each hop lowers the TTL.
+//   - They lack the mark stranded.PassedTTL. Instead, nothing that comes from a finishing director is passed
+//     on, and each hop lowers the TTL.
 
 // refusesWrites is asked once, because a process stays in its user namespace.
 var refusesWrites = sync.OnceValue(func() bool {

@@ -28,8 +28,8 @@ var (
 		"load the kernel module: modprobe nft_dup_netdev"}
 	forwarding = task{"rules for drain_connections", "this director could not pass packets on to a former owner",
 		"see clusterctl doctor, and the log of the checker worker"}
-	forwarding6 = task{"IPv6 for drain_connections", "this director cannot pass IPv6 packets on to a former owner",
-		"run clusterd outside a user namespace"}
+	forwarding6 = task{"IPv6 for drain_connections",
+		"this director cannot pass IPv6 packets on to a former owner", "run clusterd outside a user namespace"}
 	listening = task{"path test for drain_connections", "this director cannot test the paths from the others",
 		"let clusterd have the capability CAP_NET_RAW"}
 	deafening = task{"virtual MAC address for drain_connections", "this director may reset clients of the owner",
@@ -96,8 +96,8 @@ func (r *remarks) unsilent(settings []string) {
 }
 
 func (r *remarks) clear() {
-	for _, t := range []task{listingSockets, listingPublished, closing, sending, probing, forwarding, forwarding6,
-		listening, deafening} {
+	for _, t := range []task{listingSockets, listingPublished, closing, sending, probing, forwarding,
+		forwarding6, listening, deafening} {
 		r.failed(t, nil)
 	}
 }
