@@ -69,8 +69,8 @@ func TestDemo(t *testing.T) {
 	}
 }
 
-// An ordinary user sees drain_connections work. That includes kernels that let no nftables rule change a packet in
-// a user namespace.
+// An ordinary user sees drain_connections work. That includes kernels that let no nftables rule change a
+// packet in a user namespace.
 func TestDemoDrains(t *testing.T) {
 	t.Parallel()
 	needLab(t)
@@ -86,7 +86,8 @@ func TestDemoDrains(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), program(t, "clusterctl"), "demo", "--level", "vip", "--keep", keep)
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{"PATH=/usr/bin:/bin"}, ordinaryUser(t)
 	out, err := cmd.CombinedOutput()
-	want := regexp.MustCompile(`(?s)clusterctl drain d1.*d1 is finishing [1-9].*d1 has no connection to WEB left` +
+	want := regexp.MustCompile(`(?s)clusterctl drain d1.*d1 is finishing [1-9]` +
+		`.*d1 has no connection to WEB left` +
 		`.*during the drain were served by [^\n]*d2 [1-9].*d1 is powered off.*d1 loses power` +
 		`.*undrained: 0 broken connections among 8 downloads.*d1 finished [1-8] downloads after the VIP had left`)
 	if err != nil || !want.Match(out) {

@@ -63,7 +63,8 @@ func (s *session) maintain(ctx context.Context, owner, next string) (*maintenanc
 	if err := s.operate(ctx, next, "drain", owner); err != nil {
 		return nil, err
 	}
-	s.say("clients", "new connections during the drain were served by %s", servedBy(lab.Summarize(load.Since(began), interval)))
+	s.say("clients", "new connections during the drain were served by %s",
+		servedBy(lab.Summarize(load.Since(began), interval)))
 	s.say("reboot", "%s is powered off", owner)
 	if err := lab.CutPower(s.lab.Host(owner)); err != nil {
 		return nil, err
@@ -91,8 +92,9 @@ func (s *session) maintain(ctx context.Context, owner, next string) (*maintenanc
 }
 
 // waitPathTested returns why next could not pass packets on to the owner, or "".
-func (s *session) waitPathTested(ctx context.Context, owner, next string) (obstacle stranded.Cause, err error) {
-	err = poll.Until(ctx, shareLimit, owner+" to test the path from "+next, func() error {
+func (s *session) waitPathTested(ctx context.Context, owner, next string) (stranded.Cause, error) {
+	var obstacle stranded.Cause
+	err := poll.Until(ctx, shareLimit, owner+" to test the path from "+next, func() error {
 		out, err := s.director(owner).Ctl(ctx, "status", "-o", "json") // a bad verdict is an error too
 		var st health.Status
 		if bad := json.Unmarshal([]byte(out), &st); bad != nil {

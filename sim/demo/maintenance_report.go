@@ -52,7 +52,8 @@ func (m *maintenance) count() string {
 func (m *maintenance) write(b *strings.Builder) {
 	switch {
 	case m == nil:
-		b.WriteString("see also   clusterctl demo --level vip: reboot a web server's host without a broken connection\n")
+		b.WriteString("see also   clusterctl demo --level vip: " +
+			"reboot a web server's host without a broken connection\n")
 	case m.skipped != "":
 		fmt.Fprintf(b, "drain      not shown: %s\n", m.skipped)
 	default:
@@ -60,8 +61,10 @@ func (m *maintenance) write(b *strings.Builder) {
 		for _, r := range m.requests {
 			slowest = max(slowest, r.Done.Sub(r.Sent))
 		}
-		fmt.Fprintf(b, "drain      before the fault, %s was drained, rebooted and undrained: %s\n", m.from, m.count())
-		fmt.Fprintf(b, "           %s finished %d downloads after the VIP had left; the slowest request took %.2f s\n",
+		fmt.Fprintf(b, "drain      before the fault, %s was drained, rebooted and undrained: %s\n",
+			m.from, m.count())
+		fmt.Fprintf(b, "           %s finished %d downloads after the VIP had left; "+
+			"the slowest request took %.2f s\n",
 			m.from, m.finishedLate(), slowest.Seconds())
 	}
 }

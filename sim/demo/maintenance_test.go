@@ -43,9 +43,9 @@ func TestMaintenanceReport(t *testing.T) {
 		m     maintenance
 		fails bool
 	}{
-		"0 broken connections among 2 downloads and 2 requests\n           d1 finished 1 downloads": {m: maintenance{
+		"0 broken connections among 2 downloads and 2 requests\n           d1 finished 1 downloads": {maintenance{
 			downloads: []download{{"d1", at(2), nil}, {"d1", at(4), nil}},
-			requests:  []lab.Exchange{{Done: at(1), Server: "d1"}, {Done: at(3), Server: "d2"}}}},
+			requests:  []lab.Exchange{{Done: at(1), Server: "d1"}, {Done: at(3), Server: "d2"}}}, false},
 		"2 broken connections among 1 downloads and 2 requests\n           d1 finished 0 downloads": {maintenance{
 			downloads: []download{{"d1", at(4), reset}},
 			requests:  []lab.Exchange{{Done: at(1), Err: reset}, {Done: at(3), Server: "d2"}}}, true},
