@@ -60,6 +60,9 @@ func Warnings(list []Break) (lines []string) {
 	}
 	for _, r := range reasons {
 		what := fmt.Sprintf("the move breaks %s to %s on %s", connections(sums[r]), Names(names[r]), r.From)
+		if sums[r] == 0 { // there may be some by the time of the move
+			what = fmt.Sprintf("the move would break connections to %s on %s", Names(names[r]), r.From)
+		}
 		if r.Obstacle == "" {
 			lines = append(lines, what+`. With "drain_connections SECONDS" in the cluster block, `+r.From+
 				" finishes its connections")

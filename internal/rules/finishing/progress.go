@@ -37,6 +37,9 @@ func (p Progress) Phrase() string {
 	if !p.Active() {
 		return ""
 	}
+	if p.Connections == 0 {
+		return "watching for late connections to " + Names(p.Instances)
+	}
 	return fmt.Sprintf("finishing %s to %s; %d s left", connections(p.Connections), Names(p.Instances),
 		(p.Left+time.Second-1)/time.Second)
 }

@@ -161,8 +161,8 @@ func (m *Machine) choosePassages(v *vip) {
 		if at := slices.IndexFunc(f.passages, isIts); at >= 0 {
 			p = f.passages[at]
 		}
-		if slices.Equal(e.Host.MAC, e.Port) && e.Host.Addr != p.addr {
-			p.addr, f.stale = e.Host.Addr, true
+		if a := e.addrOnPort(); a.IsValid() && a != p.addr {
+			p.addr, f.stale = a, true
 		}
 		f.stale = f.stale || p.adopted
 		if p.list != c {

@@ -42,6 +42,8 @@ type Listen struct{ VIPs []VIP }
 type SendTest struct {
 	VIP VIP
 	To  MAC
+	// Addr is as in a Passage.
+	Addr netip.Addr
 }
 
 // TestArrived is a captured test frame.
@@ -225,9 +227,17 @@ func (m *Machine) sendTests(c *listCopy) {
 		v := m.byAddr[e.VIP]
 		canSend := v != nil && v.DrainTime > 0 && v.ready.Port != MAC{}
 		if e.Listens && len(e.Port) == len(MAC{}) && canSend {
-			m.emit(SendTest{v.VIP, MAC(e.Port)})
+			m.emit(SendTest{v.VIP, MAC(e.Port), e.addrOnPort()})
 		}
 	}
+}
+
+// addrOnPort returns the sender's own address on the VIP's segment, or the zero value.
+func (e *entry) addrOnPort() netip.Addr {
+	if !slices.Equal(e.Host.MAC, e.Port) {
+		return netip.Addr{}
+	}
+	return e.Host.Addr
 }
 
 // describeDrain adds drain_connections to a VIP's entry.

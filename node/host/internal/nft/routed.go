@@ -24,9 +24,12 @@ var refusesWrites = sync.OnceValue(func() bool {
 	return errors.Is(probeForward(nftables.TableFamilyNetdev), unix.EPERM)
 })
 
+// Routes reports whether this host passes a VIP's packets on by routing.
+func Routes(vip netip.Addr) bool { return vip.Is4() && refusesWrites() }
+
 // forwardFamily returns the family of the table that passes a VIP's packets on.
 func forwardFamily(vip netip.Addr) nftables.TableFamily {
-	if vip.Is4() && refusesWrites() {
+	if Routes(vip) {
 		return nftables.TableFamilyIPv4
 	}
 	return nftables.TableFamilyNetdev

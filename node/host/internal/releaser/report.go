@@ -25,7 +25,7 @@ var (
 	sending = task{"resets for release_clients", "this director cannot release clients",
 		"let clusterd have the capability CAP_NET_RAW"}
 	probing = task{"kernel for drain_connections", "this director cannot pass packets on to a former owner",
-		"load the kernel module: modprobe nft_dup_netdev"}
+		"load the kernel modules: modprobe -a nft_dup_netdev nft_dup_ipv4"}
 	forwarding = task{"rules for drain_connections", "this director could not pass packets on to a former owner",
 		"see clusterctl doctor, and the log of the checker worker"}
 	forwarding6 = task{"IPv6 for drain_connections",

@@ -15,6 +15,7 @@ import (
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/frame"
 	"quorate/node/host/internal/neigh"
+	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/rawtcp"
 )
 
@@ -43,16 +44,32 @@ func sendTest(a stranded.SendTest) {
 	if err != nil {
 		return
 	}
+	vip := a.VIP.Addr
+	packet := rawtcp.Segment(netip.AddrPortFrom(testSource(vip), discardPort),
+		netip.AddrPortFrom(vip, discardPort), 0, 0, rawtcp.RST)
+	if nft.Routes(vip) {
+		routeTest(packet, link.Name, a.Addr)
+		return
+	}
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return
 	}
 	defer func() { _ = unix.Close(fd) }()
-	vip := a.VIP.Addr
 	header := binary.BigEndian.AppendUint16(slices.Concat(a.To[:], link.HardwareAddr), etherTypeOf(vip))
-	packet := rawtcp.Segment(netip.AddrPortFrom(testSource(vip), discardPort), netip.AddrPortFrom(vip, discardPort),
-		0, 0, rawtcp.RST)
 	_ = neigh.SendFrame(fd, link.Index, append(header, packet...), 0)
+}
+
+// routeTest sends an IPv4 packet to a next hop, and through this host's output chains, as its nftables rules would.
+func routeTest(packet []byte, link string, hop netip.Addr) {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW)
+	if err != nil {
+		return
+	}
+	defer func() { _ = unix.Close(fd) }()
+	if hop.Is4() && unix.BindToDevice(fd, link) == nil {
+		_ = unix.Sendto(fd, packet, 0, &unix.SockaddrInet4{Addr: hop.As4()})
+	}
 }
 
 // listen performs stranded.Listen. The sockets are open only during a test, because they cost every packet.
