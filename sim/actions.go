@@ -44,7 +44,9 @@ func (d *daemon) act(p *process, a node.Action) {
 	case node.SendARP:
 		d.sendARP(p, a)
 	case node.SuppressResets:
-		d.k.SuppressResets(a.VIPs, a.For)
+		if !a.Drains || d.k.HasNftables() {
+			d.k.SuppressResets(a.VIPs, a.For)
+		}
 	case node.Remember:
 		d.held, d.signed = p.m.Held(), p.m.Signed()
 	case node.RememberLeases:

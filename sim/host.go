@@ -185,6 +185,13 @@ func (h userspace) SawSegment(f *wire.Frame) {
 	h.d.releaser().capture(f)
 }
 
+func (h userspace) SawTest(n *kernel.NIC, f *wire.Frame) { h.d.releaser().captureTest(n, f) }
+func (h userspace) SentARP(addr netip.Addr)              { h.w.judgeARP(h.d, addr) }
+
+func (h userspace) PassedOn(from wire.MAC, s kernel.Socket, t wire.TCP) {
+	h.w.judgePassing(h.d, from, s, t)
+}
+
 func (h userspace) Advert(n *kernel.NIC, p vrrp.Packet) {
 	h.d.feed(node.Received{Interface: n.Name, Packet: p})
 }

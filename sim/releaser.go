@@ -27,6 +27,8 @@ type releaser struct {
 	present   stranded.Present
 	claims    []stranded.Claim // of the present phase of a Seek
 	stopping  bool
+	listening []stranded.VIP // for test frames
+	queued    []func()       // changes of nftables
 }
 
 // scanTime is how long reading a table takes.
@@ -53,7 +55,7 @@ func (d *daemon) configureRelease(c *config.Config) {
 	}
 	r := d.releaser()
 	r.site = site
-	r.step(stranded.Configure{Site: site})
+	r.step(stranded.Configure{Site: site, Found: r.adopt(r.inspect())})
 	r.look()
 }
 
@@ -64,7 +66,7 @@ func (r *releaser) look() {
 	}
 	standings, present := stranded.Standings{}, stranded.Present{}
 	for _, v := range r.site.VIPs {
-		standings[v.Addr] = stranded.StandingOf(r.d.stateOf(v.Instance), 0, false)
+		standings[v.Addr] = r.standingOf(v)
 		if n := r.nicWith(v.Addr); n != nil {
 			present[v.Addr] = stranded.MAC(n.MAC)
 		}
@@ -116,6 +118,9 @@ func (r *releaser) shutdown() {
 	if r != nil {
 		r.stopping, r.d.hasStopped = true, true
 		r.step(stranded.Shutdown{})
+		for len(r.queued) > 0 {
+			r.commit()
+		}
 	}
 }
 
@@ -160,6 +165,8 @@ func (r *releaser) act(a stranded.Action) {
 		r.close(a)
 	case stranded.Report:
 		r.d.w.log.Report(r.d.Name, a.Entry())
+	default:
+		r.actForDrain(a)
 	}
 }
 
@@ -239,6 +246,6 @@ func (r *releaser) close(a stranded.Close) {
 		if !r.stopping {
 			r.d.w.judgeClose(r.d, s)
 		}
-		r.d.k.Destroy(s)
+		r.d.k.Abort(s)
 	}
 }

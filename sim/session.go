@@ -61,6 +61,9 @@ func (s *Session) Exec(line, input string) (string, error) {
 		s.w.noteFault(step)
 	}
 	out, err := step.Do(backend{s})
+	if step.Fault && s.w != nil {
+		s.w.watchDrains()
+	}
 	if step.Claim() && (err == nil || errors.Is(err, scenario.ErrExpect)) {
 		said := out
 		if err != nil {

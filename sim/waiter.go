@@ -10,7 +10,7 @@ import (
 )
 
 // waiter is a client's connection to a VIP with release_clients. It sends nothing, and reconnects after an error. It
-// also has the facts for invariants S11 and L4.
+// also has the facts for invariants S11 and L4. With drain_connections, a client has several, each with a usage.
 type waiter struct {
 	h    *Host
 	vip  netip.Addr
@@ -22,6 +22,8 @@ type waiter struct {
 	succeeded bool
 	holders   map[*daemon]time.Duration // since when each other director has the VIP
 	witness
+	usage
+	drainWitness
 }
 
 const (
@@ -35,8 +37,11 @@ func (h *Host) wait(vip netip.Addr) {
 	w := h.w
 	releases := func(d *daemon) bool { return d.releaser() != nil && slices.Contains(d.releaser().site.Addrs(), vip) }
 	has := slices.ContainsFunc(w.waiters, func(o *waiter) bool { return o.h == h && o.vip == vip })
-	if !has && vip.Is4() && slices.ContainsFunc(w.members, releases) {
-		c := &waiter{h: h, vip: vip, holders: map[*daemon]time.Duration{}}
+	if has || !vip.Is4() || !slices.ContainsFunc(w.members, releases) {
+		return
+	}
+	for _, usage := range h.usagesFor(vip) {
+		c := &waiter{h: h, vip: vip, holders: map[*daemon]time.Duration{}, usage: usage}
 		w.waiters = append(w.waiters, c)
 		c.tick()
 	}
@@ -44,32 +49,43 @@ func (h *Host) wait(vip netip.Addr) {
 
 func (c *waiter) tick() {
 	c.h.w.after(waiterLook, c.tick)
-	if c.look(); !c.h.k.On() || c.conn != nil && c.conn.Open() {
+	if c.look(); !c.h.k.On() {
+		return
+	}
+	if c.conn != nil && c.conn.Open() {
+		c.talk()
 		return
 	}
 	c.server, c.succeeded = nil, false
-	c.conn = c.h.k.Dial(kernel.Dialer{Remote: netip.AddrPortFrom(c.vip, kernel.LocalPort), Timeout: Patience, Stream: c,
-		Done: func(r kernel.Result) {
-			if c.server != nil {
-				c.judgeEnd()
-				c.h.w.note(c.h.Name, EventClient, "the idle connection to "+c.server.Name+" has ended: "+r.Detail)
-				c.server = nil
-			}
-		}})
+	d := kernel.Dialer{Remote: netip.AddrPortFrom(c.vip, kernel.LocalPort), Timeout: Patience, Stream: c, Done: c.ended}
+	c.begin(&d)
+	c.conn = c.h.k.Dial(d)
+}
+
+func (c *waiter) ended(r kernel.Result) {
+	if !r.OK && !c.closing {
+		c.judgeBreak(r)
+		if c.server != nil {
+			c.judgeEnd()
+			c.h.w.note(c.h.Name, EventClient, "the "+c.name+" connection to "+c.server.Name+" has ended: "+r.Detail)
+		}
+	}
+	c.server = nil
 }
 
 // Connected implements kernel.Stream.
 func (c *waiter) Connected() {
 	for _, d := range c.h.w.members {
-		if slices.Contains(d.k.Sockets(), c.conn.Ends()) {
+		if d.k.Expects(c.conn.Ends(), c.conn.Seq()) {
 			c.server, c.witness = d, newWitness(c.h.w.Now())
+			c.connFacts = connFacts{answeredAt: c.h.w.Now()}
 		}
 	}
 	c.look()
 }
 
 // Received implements kernel.Stream.
-func (*waiter) Received(uint32, string) {}
+func (c *waiter) Received(uint32, string) { c.answeredAt = c.h.w.Now() }
 
 func (w *World) watchWaiters() {
 	for _, c := range w.waiters {
@@ -96,6 +112,7 @@ func (c *waiter) look() {
 	if !evident {
 		c.doubted = w.Now()
 	}
+	c.observeDrain()
 	if s != nil {
 		c.observe()
 	}
@@ -129,14 +146,19 @@ func (w *World) judgeTickle(by *daemon, s kernel.Socket) {
 	if c.tickler != by || c.ticklerSince != c.holders[by] {
 		c.tickler, c.ticklerSince, c.firstTickle = by, c.holders[by], w.Now()
 	}
-	if c.server != by && c.doubted < c.holders[by] && slices.Contains(c.server.k.Sockets(), s) {
+	if c.server != by && c.doubted < c.holders[by] && c.hasSocket() {
 		w.check.NeedlessRelease(by.Name, c.vip, c.server.Name)
 	}
+	c.judgeFinisherTickle(by)
 }
 
 // judgeClose checks S11 for a director that is about to close its own connection.
 func (w *World) judgeClose(by *daemon, s kernel.Socket) {
-	if c := w.waiterOf(s); c != nil && (!c.succeeded || w.Now()-c.primarySince > newsTime) {
+	c := w.waiterOf(s)
+	if c == nil || c.conn.ISN != 0 && !by.k.Expects(s, c.conn.Seq()) { // the client has used the port again
+		return
+	}
+	if !c.succeeded && !c.isPastDeadline() || w.Now()-c.primarySince > newsTime {
 		w.check.NeedlessRelease(by.Name, c.vip, by.Name)
 	}
 }

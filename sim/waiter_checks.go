@@ -99,7 +99,7 @@ func (c *waiter) isPrimary(d *daemon) bool {
 }
 
 func (c *waiter) hasSocket() bool {
-	return c.server.k.On() && slices.Contains(c.server.k.Sockets(), c.conn.Ends())
+	return c.server.k.On() && c.server.k.Expects(c.conn.Ends(), c.conn.Seq())
 }
 
 // observe updates the witness of an established connection.
@@ -220,6 +220,9 @@ func (c *waiter) judgeWait() {
 	if owner != c.settledOn || hasSilent != c.hasSilent {
 		c.settledOn, c.hasSilent, c.settledAt = owner, hasSilent, w.Now()
 	}
+	if owner != nil && c.isFinishedVia(owner) {
+		c.settledAt = w.Now()
+	}
 	if hasSilent {
 		limit += sparedFor
 	}
@@ -229,7 +232,11 @@ func (c *waiter) judgeWait() {
 	works := owner == c.server && c.hasSocket()
 	hasTickled := c.tickler == owner && c.ticklerSince == c.holders[owner]
 	isGivenUp := hasTickled && c.settledAt-c.firstTickle > triesFor
-	if !works && !isGivenUp && c.conn.Open() && c.isRemembered(owner) {
+	waits := !works && !isGivenUp && c.isRemembered(owner)
+	if c.isBusy { // its own packets find out, so no list is needed
+		waits = w.Now()-c.answeredAt >= limit
+	}
+	if waits && c.conn.Open() {
 		c.reported = true
 		w.check.StillWaits(c.h.Name, c.vip, c.server.Name)
 	}

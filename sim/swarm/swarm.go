@@ -19,7 +19,7 @@ import (
 // them. The text is an ordinary scenario: what a search finds can be kept as a file.
 //
 // Some seeds go to the generators of leases, of the ownership rules, of stalls, of links, of healing, of
-// waiting clients and of blocked ports instead.
+// waiting clients, of blocked ports and of drained connections instead.
 func Random(seed uint64) string {
 	if wire.NewStream(seed, "stalls").Below(16) == 5 {
 		return stalls(seed)
@@ -35,6 +35,9 @@ func Random(seed uint64) string {
 	}
 	if wire.NewStream(seed, "blocked").Below(32) == 3 {
 		return blockedPorts(seed)
+	}
+	if wire.NewStream(seed, "draining").Below(32) == 9 {
+		return draining(seed)
 	}
 	if wire.NewStream(seed, "ownership").Below(8) == 0 {
 		return Ownership(seed)

@@ -23,7 +23,7 @@ type Checker struct {
 	routes routeState
 	conns  connState
 
-	violations [returned + 1]int // by the number of the invariant
+	violations [finished + 1]int // by the number of the invariant
 	waits      int               // violations of L4
 	apart      int               // times that two hosts held a VIP without hearing each other
 }
@@ -34,7 +34,7 @@ func New(world World, hosts []*Host) *Checker {
 		conns: connState{byKey: map[[2]netip.AddrPort]*conn{}, coverage: map[string]int{}}}
 }
 
-// The safety invariants, S1 to S12.
+// The safety invariants, S1 to S13.
 const (
 	exclusive = iota + 1
 	leased
@@ -48,6 +48,7 @@ const (
 	needed
 	spared
 	returned
+	finished
 )
 
 func (j *Checker) violate(invariant int, format string, args ...any) {
@@ -64,6 +65,9 @@ func (j *Checker) NeedlessFailover(instance, from string) {
 func (j *Checker) NeedlessRelease(by string, vip netip.Addr, owner string) {
 	j.violate(spared, "%s has ended a connection to %v that %s could still serve", by, vip, owner)
 }
+
+// HarmfulDrain reports a violation of S13.
+func (j *Checker) HarmfulDrain(format string, args ...any) { j.violate(finished, format, args...) }
 
 // StillWaits reports a violation of L4.
 func (j *Checker) StillWaits(client string, vip netip.Addr, server string) {
@@ -124,6 +128,9 @@ func (j *Checker) Check(withS1, withLiveness bool, lastElection time.Duration) (
 	}
 	if j.violations[returned] > 0 {
 		j.tally(&r, returned, "returning members")
+	}
+	if j.violations[finished] > 0 {
+		j.tally(&r, finished, "drained connections")
 	}
 	if withLiveness {
 		j.checkLiveness(&r)

@@ -26,6 +26,9 @@ func (k *Kernel) input(n *NIC, frame []byte) {
 		k.drops["other host"]++ // flooded by the switch
 	case f.EtherType == wire.EtherARP:
 		k.inputARP(n, f.ARP)
+	case f.IP.Protocol == wire.ProtoTCP && f.IP.Src == TestSource(f.IP.Dst):
+		k.user.SawTest(n, &f) // no host answers a reset
+	case f.EtherType == wire.EtherIPv4 && k.ingress(n, &f):
 	case f.EtherType == wire.EtherIPv4:
 		k.inputIPv4(n, &f)
 	case f.EtherType == wire.EtherIPv6 && n.IPv6.IsValid():
@@ -37,7 +40,7 @@ func (k *Kernel) input(n *NIC, frame []byte) {
 // before IPVS.
 func (k *Kernel) filterInput(n *NIC, f *wire.Frame) bool {
 	switch {
-	case k.Local(f.IP.Src):
+	case k.Local(f.IP.Src) || k.Keeps(f.IP.Src):
 		k.drops["martian source"]++
 	case k.closed:
 		k.drops["firewall"]++
@@ -86,7 +89,7 @@ func (k *Kernel) inputIPv4(n *NIC, f *wire.Frame) {
 	case f.IP.Protocol == wire.ProtoTCP && k.balance(n, f):
 	case k.lookup != nil && !k.Local(f.IP.Dst):
 		k.transit(f)
-	case !k.Local(f.IP.Dst) && !slices.Contains(k.loopback, f.IP.Dst):
+	case !k.Local(f.IP.Dst) && !slices.Contains(k.loopback, f.IP.Dst) && !k.Keeps(f.IP.Dst):
 		k.drops["not local"]++ // ip_forward is off
 	case f.IP.Protocol == wire.ProtoTCP:
 		k.inputTCP(n, f)
@@ -105,7 +108,7 @@ func (k *Kernel) inputIPv6(n *NIC, f *wire.Frame) {
 		k.inputND(n, f.IP, nd) // even from a host that has our address
 	case !k.filterInput(n, f) || k.inputVRRP(n, f):
 	case f.IP.Dst.IsMulticast(): // a group that the host has not joined
-	case !k.Local(f.IP.Dst):
+	case !k.Local(f.IP.Dst) && !k.Keeps(f.IP.Dst):
 		k.drops["not local"]++
 	case f.IP.Protocol == wire.ProtoICMP6:
 		if e, err := wire.ParseEcho6(f.Payload); err != nil {

@@ -19,6 +19,12 @@ type Userspace interface {
 	SawAdvert(n *NIC, f wire.Frame)
 	// SawSegment is the same for a TCP segment.
 	SawSegment(f *wire.Frame)
+	// SawTest is the same for a frame from TestSource.
+	SawTest(n *NIC, f *wire.Frame)
+	// PassedOn reports a segment that goes on to a finishing director, and who has sent it here.
+	PassedOn(from wire.MAC, s Socket, t wire.TCP)
+	// SentARP reports the sender's address in an ARP packet that leaves a host with a kept address.
+	SentARP(addr netip.Addr)
 	// Advert is a packet on a VRRP socket.
 	Advert(n *NIC, p vrrp.Packet)
 	// ClusterData is the payload of a segment to the cluster port.
@@ -82,6 +88,9 @@ type Kernel struct {
 	dropsVRRP bool                         // outgoing adverts are dropped
 	closed    bool                         // all incoming IP packets are dropped
 
+	kept   map[netip.Addr]time.Duration // until when, by the host's clock
+	drains []*drainTable
+
 	server      bool
 	ports       map[uint16]serving       // port 0 stands for all that are not listed
 	dials       map[netip.AddrPort]*Conn // by local address
@@ -112,7 +121,7 @@ func (nw *Network) Attach(c Config, user Userspace) *Kernel {
 // Boot starts the kernel with only its own addresses.
 func (k *Kernel) Boot() {
 	k.on, k.drops, k.ipID = true, map[string]uint64{}, 0
-	k.noResets, k.local.accepted = nil, nil
+	k.noResets, k.local.accepted, k.local.expects, k.kept, k.drains = nil, nil, nil, nil, nil
 	k.refused, k.paths, k.lvs, k.dials, k.localRoutes = nil, nil, nil, nil, nil
 	k.fence = fence{wait: k.fence.wait + 1}
 	for _, n := range k.nics {

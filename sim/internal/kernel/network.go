@@ -98,6 +98,11 @@ func (k *Kernel) Transmit(n *NIC, frame []byte) {
 		p.unsent = append(p.unsent, queuedFrame{n, frame})
 		return
 	}
+	if len(k.kept) > 0 {
+		if f, err := wire.Parse(frame); err == nil && f.EtherType == wire.EtherARP {
+			k.user.SentARP(f.ARP.SenderIP)
+		}
+	}
 	if k.net.Tap != nil {
 		k.net.Tap(n, frame, true)
 	}

@@ -18,6 +18,9 @@ type Dialer struct {
 	Remote  netip.AddrPort
 	Source  netip.Addr // optional
 	Timeout time.Duration
+	// Port and ISN, if not 0, are the local port and the initial sequence number. They are for LocalPort.
+	Port uint16
+	ISN  uint32
 	// Request sends a request and waits for the response. Without it, connecting is a success.
 	Request bool
 	// RetrySYN retransmits the SYN after 1, 3 and 7 s, as Linux does.
@@ -94,16 +97,17 @@ func (k *Kernel) Dial(d Dialer) *Conn {
 	if k.port++; k.port < firstPort || k.port > lastPort {
 		k.port = firstPort
 	}
-	c := &Conn{Dialer: d, k: k, nic: n, local: netip.AddrPortFrom(cmp.Or(d.Source, n.Source(next)), k.port)}
+	local := netip.AddrPortFrom(cmp.Or(d.Source, n.Source(next)), cmp.Or(d.Port, k.port))
+	c := &Conn{Dialer: d, k: k, nic: n, local: local}
 	if k.dials == nil {
 		k.dials = map[netip.AddrPort]*Conn{}
 	}
 	k.dials[c.local] = c
-	c.Send(wire.TCP{Flags: wire.SYN}, nil)
+	c.Send(wire.TCP{Seq: c.ISN, Flags: wire.SYN}, nil)
 	for at, wait := time.Second, time.Second; c.RetrySYN && at < c.Timeout; wait, at = 2*wait, at+2*wait {
 		k.net.sched.After(at, func() {
 			if c.Open() && !c.connected {
-				c.Send(wire.TCP{Flags: wire.SYN}, nil)
+				c.Send(wire.TCP{Seq: c.ISN, Flags: wire.SYN}, nil)
 			}
 		})
 	}
@@ -151,17 +155,18 @@ func (c *Conn) unreachable() {
 
 func (c *Conn) input(t wire.TCP, data []byte) {
 	switch {
+	case c.isStale(t):
 	case t.Flags&wire.RST != 0 && c.connected:
 		c.Close(Result{Detail: "connection reset"})
 	case t.Flags&wire.RST != 0:
 		c.Close(refused)
 	case t.Flags&wire.SYN != 0 && c.connected && c.Remote.Port() == LocalPort: // RFC 5961 4.2
-		c.Send(wire.TCP{Seq: 1, Ack: 1, Flags: wire.ACK}, nil)
+		c.Send(wire.TCP{Seq: c.Seq(), Ack: 1, Flags: wire.ACK}, nil)
 	case t.Flags&(wire.SYN|wire.ACK) == wire.SYN|wire.ACK && !c.connected:
 		c.connected = true
 		switch {
 		case c.Stream != nil:
-			c.Send(wire.TCP{Seq: 1, Ack: t.Seq + 1, Flags: wire.ACK}, nil)
+			c.Send(wire.TCP{Seq: c.Seq(), Ack: t.Seq + 1, Flags: wire.ACK}, nil)
 			c.Stream.Connected()
 		case c.Request:
 			c.Send(wire.TCP{Seq: 1, Ack: t.Seq + 1, Flags: wire.PSH | wire.ACK}, []byte("?"))
@@ -169,6 +174,8 @@ func (c *Conn) input(t wire.TCP, data []byte) {
 			c.Send(wire.TCP{Seq: 1, Ack: t.Seq + 1, Flags: wire.FIN | wire.ACK}, nil)
 			c.Close(Result{OK: true, Detail: "connected"})
 		}
+	case t.Flags&wire.FIN != 0 && c.Remote.Port() == LocalPort:
+		c.Close(Result{OK: true, Detail: "closed"})
 	case len(data) > 0 && c.Stream != nil:
 		c.Stream.Received(t.Ack, string(data[:min(len(data), maxServerName)]))
 	case len(data) > 0 && c.connected:
@@ -199,7 +206,7 @@ func (k *Kernel) inputTCP(n *NIC, f *wire.Frame) {
 		d.input(t, data)
 		return
 	}
-	if k.inputLocal(to, from, t) {
+	if k.inputLocal(to, from, t, data) {
 		return
 	}
 	state := ServerRefuse

@@ -1,0 +1,200 @@
+package sim
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/internal/rules/stranded"
+	"quorate/sim/internal/kernel"
+	"quorate/sim/wire"
+)
+
+// This file checks S13, and tells S11 and L4 about a director that is finishing its connections.
+
+const (
+	// calmAfter is how long after a fault S13 protects connections again.
+	calmAfter = 5 * time.Second
+	// longestStall is how long a planned move may leave a request unanswered.
+	longestStall = 2 * time.Second
+	// lifetimeSlack covers the whole seconds in which Linux counts the lifetime of an address.
+	lifetimeSlack = 1500 * time.Millisecond
+)
+
+// drainWitness has the facts about a client's way to a VIP with drain_connections. Like those of witness, they never
+// come from a stranded.Machine.
+type drainWitness struct {
+	faultAt time.Duration // when the last fault was seen
+	running []*daemon     // at the last look
+	connFacts
+}
+
+// connFacts are those about the present connection.
+type connFacts struct {
+	answeredAt time.Duration
+	// protected says that the server was the only owner at some time without faults, and none has occurred since.
+	protected bool
+	// deadline is when the server must give up the connection. It is 0 while the server has the VIP.
+	deadline time.Duration
+	// finisherTo has the directors that have had the time to hear that the server is finishing, and spares since
+	// when each of those could tell without a break that its host is up.
+	finisherTo  map[*releaser]bool
+	spares      map[*releaser]time.Duration
+	hasOutlived bool
+}
+
+// watchDrains notices a fault that ends before the next look.
+func (w *World) watchDrains() {
+	for _, c := range w.waiters {
+		c.observeDrain()
+	}
+}
+
+// isSound reports whether a running director could take every part in a planned move.
+func (c *waiter) isSound(d *daemon) bool {
+	isReady := c.areLinked(d, d) && d.k.HasNftables() && !d.k.DropsAdverts() && d.drainTime(c.vip) > 0
+	if !isReady || !c.isClear(d.k, c.h.k, ^wire.Class(0)) {
+		return false
+	}
+	for _, s := range d.conf.Scripts {
+		if d.exitCode(s.Name) != 0 {
+			return false
+		}
+	}
+	isCutOff := func(o *daemon) bool { return o != d && o.proc != nil && !c.isClear(d.k, o.k, ^wire.Class(0)) }
+	return !slices.ContainsFunc(c.h.w.members, isCutOff)
+}
+
+// observeFaults counts the moment at which a director stops as a fault, but neither its absence nor its start.
+// An upgrade is no fault either.
+func (c *waiter) observeFaults() {
+	w := c.h.w
+	hasFault := (worldView{w}).MaxDelay() >= slowNetwork ||
+		slices.ContainsFunc(c.running, func(d *daemon) bool { return d.proc == nil })
+	c.running = c.running[:0]
+	for _, d := range w.members {
+		if d.proc == nil {
+			hasFault = hasFault || d.k.Local(c.vip) || d.k.Keeps(c.vip)
+			continue
+		}
+		c.running, hasFault = append(c.running, d), hasFault || !c.isSound(d)
+	}
+	if hasFault || len(c.running) == 0 {
+		c.faultAt, c.protected = w.Now(), false
+	}
+}
+
+func (c *waiter) observeDrain() {
+	if c.dice == nil {
+		return
+	}
+	c.observeFaults()
+	now, s := c.h.w.Now(), c.server
+	switch {
+	case s == nil:
+		return
+	case s.k.Local(c.vip):
+		c.deadline, c.finisherTo, c.spares = 0, nil, nil
+		c.protected = c.protected || now-c.faultAt >= calmAfter && len(c.holders) == 1 && c.hasSocket()
+	case c.deadline == 0:
+		c.deadline = now + s.drainTime(c.vip)
+		c.finisherTo, c.spares = map[*releaser]bool{}, map[*releaser]time.Duration{}
+	}
+	c.observeFinisher()
+	if c.isBusy && c.isPromised() && now-max(c.answeredAt, c.faultAt+calmAfter) > longestStall {
+		c.protected = false
+		c.h.w.check.HarmfulDrain("the %s connection of %s to %s hangs after a planned move", c.name, c.h.Name, s.Name)
+	}
+	if c.isOverdue() && s.k.Keeps(c.vip) && !c.hasOutlived {
+		c.hasOutlived = true
+		c.h.w.check.HarmfulDrain("%s keeps %v after its deadline", s.Name, c.vip)
+	}
+}
+
+// isPromised reports whether S13 demands that the connection works now.
+func (c *waiter) isPromised() bool { return c.protected && !c.closing && !c.isPastDeadline() }
+
+func (c *waiter) isPastDeadline() bool {
+	return c.deadline > 0 && c.h.w.Now() >= c.deadline-lifetimeSlack
+}
+
+// isOverdue reports whether even the kernel of a dead daemon must have ended the drain.
+func (c *waiter) isOverdue() bool {
+	return c.deadline > 0 && c.h.w.Now() > c.deadline+stranded.KeepMargin+lifetimeSlack
+}
+
+// isFinishing reports whether the server's kernel still serves the connection without the VIP.
+func (c *waiter) isFinishing() bool {
+	return c.deadline > 0 && !c.isOverdue() && c.server.k.Keeps(c.vip) && c.hasSocket()
+}
+
+// isFinishedVia reports whether a director's kernel passes the client's packets on to a server that takes them.
+func (c *waiter) isFinishedVia(owner *daemon) bool {
+	to, passes := owner.k.PassesTo(c.conn.Ends())
+	return passes && c.isFinishing() && c.h.w.net.HostOf(to) == c.server.Name &&
+		c.isClear(owner.k, c.server.k, wire.ClassTCP)
+}
+
+// observeFinisher finds the directors that must spare a finishing server, as they must spare a primary.
+func (c *waiter) observeFinisher() {
+	w, s := c.h.w, c.server
+	if !c.isFinishing() || c.isPastDeadline() || (worldView{w}).MaxDelay() >= slowNetwork {
+		clear(c.spares)
+		return
+	}
+	for _, d := range w.members {
+		r := d.releaser()
+		if since, isLinked := c.linked[r]; isLinked && c.areLinked(s, d) && w.Now()-since >= newsTime {
+			c.finisherTo[r] = c.finisherTo[r] || w.Now()-(c.deadline-s.drainTime(c.vip)) >= waiterLook
+		}
+		_, wasSparing := c.spares[r]
+		switch isRecent := w.Now()-c.heardAt[d] < sparedFor; {
+		case !c.finisherTo[r] || !isRecent || !c.isClear(s.k, d.k, wire.ClassARP):
+			delete(c.spares, r)
+		case !wasSparing:
+			c.spares[r] = w.Now()
+		}
+	}
+}
+
+// judgeFinisherTickle checks S11 for a server that is finishing. A release that has begun earlier may go on.
+func (c *waiter) judgeFinisherTickle(by *daemon) {
+	if since, spares := c.spares[by.releaser()]; spares && by != c.server && c.firstTickle-since >= newsTime {
+		c.h.w.check.NeedlessRelease(by.Name, c.vip, c.server.Name)
+	}
+}
+
+// judgeBreak checks S13 when a connection, or an attempt to open one, has failed.
+func (c *waiter) judgeBreak(r kernel.Result) {
+	if c.dice == nil {
+		return
+	}
+	c.look()
+	w := c.h.w
+	switch {
+	case c.server != nil && c.isPromised():
+		w.check.HarmfulDrain("the %s connection of %s to %s has broken without a fault", c.name, c.h.Name, c.server.Name)
+	case !c.conn.Connected() && w.Now()-c.faultAt >= calmAfter+c.conn.Timeout:
+		w.check.HarmfulDrain("%s cannot connect to %v without a fault: %s", c.h.Name, c.vip, r.Detail)
+	}
+}
+
+// judgePassing checks S13 for a segment that a director's kernel passes on.
+func (w *World) judgePassing(by *daemon, from wire.MAC, s kernel.Socket, t wire.TCP) {
+	sender := w.Host(w.net.HostOf(from))
+	switch {
+	case sender != nil && sender.director:
+		w.check.HarmfulDrain("%s passes on a frame that %s has passed on", by.Name, sender.Name)
+	case t.Flags&wire.SYN != 0:
+		w.check.HarmfulDrain("%s passes on a new connection from %v", by.Name, s.Remote)
+	case by.k.Holds(s.Local.Addr()) && by.k.Expects(s, t.Seq):
+		w.check.HarmfulDrain("%s passes on its own connection from %v", by.Name, s.Remote)
+	}
+}
+
+// judgeARP checks S13 for an ARP packet in which a director says that it has an address.
+func (w *World) judgeARP(by *daemon, addr netip.Addr) {
+	if by.k.Keeps(addr) && !by.k.Local(addr) {
+		w.check.HarmfulDrain("%s claims %v by ARP, although it is only finishing its connections", by.Name, addr)
+	}
+}
