@@ -66,11 +66,11 @@ type entry struct {
 	// Port is the sender's Readiness.Port. It is missing without drain_connections.
 	Port []byte `json:"port,omitempty"`
 	// Keeps is the number of seconds for which the sender goes on finishing its connections.
-	Keeps int `json:"keeps,omitempty"`
+	Keeps int `json:"for,omitempty"`
 	// Obstacle says why the sender would not pass packets on.
 	Obstacle Cause `json:"no,omitempty"`
 	// Listens asks for a test frame.
-	Listens bool `json:"test,omitempty"`
+	Listens bool `json:"ask,omitempty"`
 
 	keepsUntil time.Duration // from Keeps
 
