@@ -91,6 +91,10 @@ func (b *book) add(seed uint64, c Conn) (fits bool) {
 	return true
 }
 
+func (b *book) has(seed uint64, c Conn) bool {
+	return slices.Contains(b.pages[c.hash(seed)>>32%pageCount], c)
+}
+
 func (b *book) setPage(seed uint64, p uint8, conns []Conn) {
 	b.pages[p], b.sums[p] = conns, 0
 	for _, c := range conns {

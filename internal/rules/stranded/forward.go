@@ -23,6 +23,8 @@ const (
 	forwardsOn = 3 * time.Second
 	// adoptedFor is how long the rules of a previous worker stay without a word from their directors.
 	adoptedFor = 10 * time.Second
+	// listSettles is how long after a move the list of a finishing director may lack its newest connections.
+	listSettles = arpSettles + beat
 )
 
 // Forward makes the kernel pass the packets of some connections on. It is repeated at each beat, so that the
@@ -143,6 +145,17 @@ func (m *Machine) isFinisher(c *listCopy, e *entry, v *vip) bool {
 	isDead := e.presence == absent && v.anyReached
 	isLatest := m.latestOf(c) == c
 	return e.keepsUntil > m.now && len(e.Port) == len(MAC{}) && isLatest && !isDead
+}
+
+// isFinishedElsewhere reports whether a finishing director lists a connection. Any other list that has it is older:
+// the client has connected again from the same port.
+func (m *Machine) isFinishedElsewhere(conn Conn, v *vip) bool {
+	for c, e := range m.entriesOf(v) {
+		if m.isFinisher(c, e, v) && m.verdictOn(c, e, v) == spare && c.book.has(c.life, conn) {
+			return true
+		}
+	}
+	return false
 }
 
 // choosePassages brings the passages in line with the notices.

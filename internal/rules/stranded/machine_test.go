@@ -46,6 +46,7 @@ type director struct {
 	prompts  int
 	forced   []Conn
 	reports  []Report
+	drainKernel
 }
 
 // bench has two directors and their clients.
@@ -114,7 +115,7 @@ func (b *bench) act(d *director, a Action) {
 	case ReadCounters:
 		b.post(d, d.counters)
 	case Scan:
-		result := Scanned{Source: a.Source}
+		result := Scanned{Source: a.Source, Failed: d.scanFails}
 		if a.Source == Sockets {
 			d.scans, result.Cost = d.scans+1, d.scanCost
 			for _, c := range d.sockets {
@@ -135,6 +136,8 @@ func (b *bench) act(d *director, a Action) {
 		d.closed, d.sockets = true, nil
 	case Report:
 		d.reports = append(d.reports, a)
+	default:
+		b.actForDrain(d, a)
 	}
 }
 

@@ -21,7 +21,10 @@ func (m *Machine) beginTenure(won []*vip) {
 		}
 	}
 	for _, v := range won {
-		for _, e := range m.entriesOf(v) {
+		for c, e := range m.entriesOf(v) {
+			if m.isFinisher(c, e, v) { // its list may still lack a connection that an older list has too
+				r.burstAt = max(r.burstAt, m.now+listSettles)
+			}
 			if e.Excess > 0 {
 				r.tallyOf(v.Instance, false).OverLimit += e.Excess
 			}

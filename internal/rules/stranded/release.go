@@ -283,6 +283,11 @@ func (m *Machine) needsTickle(c *client) bool {
 		c.end()
 		return false
 	}
+	if m.isFinishedElsewhere(c.Conn, v) { // the finishing director's list offers it again at the end
+		c.end()
+		delete(r.clients, c.Conn)
+		return false
+	}
 	if at, known := r.progress[c.Client().Addr()]; known && c.stage == blind && m.now-at < throttledFor {
 		c.silent = min(c.silent, 1)
 	}
