@@ -15,8 +15,10 @@ const (
 	inspectEvery = 2 * time.Second
 	// testFor covers five notices, each of which is answered with a frame.
 	testFor = 4*beat + 200*time.Millisecond
-	// A path is tested again after retestWorking, or after retestSoon if it has failed or is in use.
+	// A path is tested again after retestWorking, or after retestSoon if it has failed.
 	retestWorking, retestSoon = time.Minute, 10 * time.Second
+	// retestInUse is the pause during a drain. If the path breaks, the clients hang for that long plus testFor.
+	retestInUse = 5 * time.Second
 )
 
 // Inspect asks for the Readiness of the VIPs with drain_connections. Inspection answers.
@@ -210,7 +212,7 @@ func (m *Machine) testArrived(ev TestArrived) {
 	}
 	pause := retestWorking
 	if v.isFinishing() {
-		pause = retestSoon
+		pause = retestInUse
 	}
 	for _, c := range m.copies {
 		for _, p := range c.paths {
