@@ -136,6 +136,10 @@ func (j *Checker) lostToReturned(h, o *Host, in *config.Instance, en node.Entry)
 	}
 	scripted := in.NotifyBackup != nil || o.Config().NotifiesMaster(in)
 	served := ours.serving.lasted(now, 2*in.AdvertInt.V) && ours.serving.from <= theirs.alone.to-evidentAfter
+	isOrdered := func(s node.InstanceStatus) bool { return s.Name == in.Name && s.Order != nil && !s.Order.Drains() }
+	if slices.ContainsFunc(o.Status(), isOrdered) { // an operator has moved the VIP there
+		return false
+	}
 	return served && !scripted && theirs.alone.lasted(now, evidentAfter)
 }
 
