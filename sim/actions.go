@@ -36,6 +36,7 @@ func (d *daemon) act(p *process, a node.Action) {
 			d.k.SendAdvertTo(n, wire.MAC(a.MAC), a.Packet)
 		}
 	case node.Change:
+		d.bridge(a.Op)
 		if added, ok := d.k.Apply(a.Op); !ok {
 			p.pending = append(p.pending, node.ChangeFailed{Change: node.Change{Op: a.Op}})
 		} else if added && a.Op.Look {

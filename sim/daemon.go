@@ -281,6 +281,7 @@ func (d *daemon) stop() {
 	d.feed(node.Shutdown{})
 	d.withdrawRoutes()
 	d.releaser().shutdown()
+	d.removeKept()
 	d.feedWorker(node.Shutdown{})
 	if d.store != nil {
 		d.store.Feed(replica.Close{}) // a leader hands over

@@ -76,7 +76,7 @@ func (r *releaser) look() {
 		r.changes++ // they come from another process, so they can arrive before or after the addresses
 		r.later(time.Duration(r.changes%3)*time.Millisecond, func() { r.step(r.standings) })
 	}
-	if !maps.Equal(present, r.present) {
+	if r.present == nil || !maps.Equal(present, r.present) {
 		r.present = present
 		r.post(0, present)
 	}

@@ -1,29 +1,55 @@
 package sim
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
 	"quorate/internal/rules/stranded"
 	"quorate/node"
+	"quorate/node/netstate"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/wire"
 )
 
-// transactionTime is how long a change of nftables takes.
-const transactionTime = 15 * time.Millisecond
+const (
+	// transactionTime is how long a change of nftables takes.
+	transactionTime = 15 * time.Millisecond
+	// bridgeFor is how long the checker worker has to take over a kept address.
+	bridgeFor = 3 * time.Second
+)
 
-// standingOf is what the vrrp worker says about a VIP.
-func (r *releaser) standingOf(v stranded.VIP) stranded.Standing {
-	standing := stranded.StandingOf(r.d.stateOf(v.Instance), 0, false)
-	if e, isOurs := r.d.proc.m.(*node.Elector); isOurs && v.DrainTime > 0 {
-		for _, d := range e.Details() {
-			if d.Config.Name == v.Instance {
-				return standing.After(v, d.Relieved, d.Rescues)
+// detailOf returns the election's facts about the instance of a VIP with drain_connections, or the zero value.
+func (d *daemon) detailOf(vip netip.Addr) node.Detail {
+	if e, isOurs := d.proc.m.(*node.Elector); isOurs && d.disk != nil && d.drainTime(vip) > 0 {
+		for _, detail := range e.Details() {
+			if detail.Config.Has(vip) {
+				return detail
 			}
 		}
 	}
-	return standing
+	return node.Detail{}
+}
+
+// bridge keeps a VIP on lo before a healthy owner removes it, as the vrrp worker does.
+func (d *daemon) bridge(op *netstate.Op) {
+	vip := op.Address.Prefix.Addr()
+	if op.Remove && op.Kind() == netstate.Address && d.detailOf(vip).Relieved && !d.k.Keeps(vip) {
+		d.k.Keep(vip, bridgeFor)
+	}
+}
+
+// removeKept is the vrrp worker's part of an orderly stop.
+func (d *daemon) removeKept() {
+	for _, v := range stranded.SiteOf(d.conf).Drained() {
+		d.k.Unkeep(v.Addr)
+	}
+}
+
+// standingOf is what the vrrp worker says about a VIP.
+func (r *releaser) standingOf(v stranded.VIP) stranded.Standing {
+	detail := r.d.detailOf(v.Addr)
+	return stranded.StandingOf(r.d.stateOf(v.Instance), 0, false).After(v, detail.Relieved, detail.Rescues)
 }
 
 // actForDrain performs the actions of drain_connections.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -17,6 +18,8 @@ const (
 	calmAfter = 5 * time.Second
 	// longestStall is how long a planned move may leave a request unanswered.
 	longestStall = 2 * time.Second
+	// rulesStay is how long a director passes packets on after it has lost the VIP, plus one beat.
+	rulesStay = 3600 * time.Millisecond
 	// lifetimeSlack covers the whole seconds in which Linux counts the lifetime of an address.
 	lifetimeSlack = 1500 * time.Millisecond
 )
@@ -24,8 +27,9 @@ const (
 // drainWitness has the facts about a client's way to a VIP with drain_connections. Like those of witness, they never
 // come from a stranded.Machine.
 type drainWitness struct {
-	faultAt time.Duration // when the last fault was seen
-	running []*daemon     // at the last look
+	faultAt time.Duration             // when the last fault was seen
+	lostAt  map[*daemon]time.Duration // when each director last had the VIP
+	running []*daemon                 // at the last look
 	connFacts
 }
 
@@ -36,6 +40,8 @@ type connFacts struct {
 	protected bool
 	// deadline is when the server must give up the connection. It is 0 while the server has the VIP.
 	deadline time.Duration
+	// promisedUntil is the same, except that a visit of the VIP for less than one look need not renew it.
+	promisedUntil time.Duration
 	// finisherTo has the directors that have had the time to hear that the server is finishing, and spares since
 	// when each of those could tell without a break that its host is up.
 	finisherTo  map[*releaser]bool
@@ -84,10 +90,20 @@ func (c *waiter) observeFaults() {
 	}
 }
 
+func (c *waiter) observeHolders() {
+	if c.lostAt == nil {
+		c.lostAt = map[*daemon]time.Duration{}
+	}
+	for d := range c.holders {
+		c.lostAt[d] = c.h.w.Now()
+	}
+}
+
 func (c *waiter) observeDrain() {
 	if c.dice == nil {
 		return
 	}
+	defer c.observeHolders()
 	c.observeFaults()
 	now, s := c.h.w.Now(), c.server
 	switch {
@@ -95,13 +111,21 @@ func (c *waiter) observeDrain() {
 		return
 	case s.k.Local(c.vip):
 		c.deadline, c.finisherTo, c.spares = 0, nil, nil
-		c.protected = c.protected || now-c.faultAt >= calmAfter && len(c.holders) == 1 && c.hasSocket()
+		if now-c.holders[s] >= waiterLook {
+			c.promisedUntil = 0
+		}
+		isSettled := now-c.faultAt >= calmAfter && len(c.holders) == 1
+		if !c.protected && isSettled && c.hasSocket() {
+			c.protected, c.answeredAt = true, now
+		}
 	case c.deadline == 0:
 		c.deadline = now + s.drainTime(c.vip)
+		c.promisedUntil = cmp.Or(c.promisedUntil, c.deadline)
 		c.finisherTo, c.spares = map[*releaser]bool{}, map[*releaser]time.Duration{}
 	}
+	c.protected = c.protected && !slices.ContainsFunc(c.h.w.members, c.mistakes)
 	c.observeFinisher()
-	if c.isBusy && c.isPromised() && now-max(c.answeredAt, c.faultAt+calmAfter) > longestStall {
+	if c.isBusy && c.isPromised() && now-c.answeredAt > longestStall {
 		c.protected = false
 		c.h.w.check.HarmfulDrain("the %s connection of %s to %s hangs after a planned move", c.name, c.h.Name, s.Name)
 	}
@@ -111,11 +135,23 @@ func (c *waiter) observeDrain() {
 	}
 }
 
+// mistakes reports whether a director has got the VIP back, and cannot tell the connection from an earlier one with
+// the same ports. Either it still has the socket of that, or the rules of its last tenure, which has just ended.
+func (c *waiter) mistakes(d *daemon) bool {
+	since, holds := c.holders[d]
+	if !holds || d == c.server {
+		return false
+	}
+	to, passes := d.k.PassesTo(c.conn.Ends())
+	isMisled := passes && c.h.w.net.HostOf(to) != c.server.Name && since == c.h.w.Now()
+	return isMisled && since-c.lostAt[d] < rulesStay || slices.Contains(d.k.Sockets(), c.conn.Ends())
+}
+
 // isPromised reports whether S13 demands that the connection works now.
 func (c *waiter) isPromised() bool { return c.protected && !c.closing && !c.isPastDeadline() }
 
 func (c *waiter) isPastDeadline() bool {
-	return c.deadline > 0 && c.h.w.Now() >= c.deadline-lifetimeSlack
+	return c.promisedUntil > 0 && c.h.w.Now() >= c.promisedUntil-lifetimeSlack
 }
 
 // isOverdue reports whether even the kernel of a dead daemon must have ended the drain.
@@ -131,8 +167,11 @@ func (c *waiter) isFinishing() bool {
 // isFinishedVia reports whether a director's kernel passes the client's packets on to a server that takes them.
 func (c *waiter) isFinishedVia(owner *daemon) bool {
 	to, passes := owner.k.PassesTo(c.conn.Ends())
-	return passes && c.isFinishing() && c.h.w.net.HostOf(to) == c.server.Name &&
-		c.isClear(owner.k, c.server.k, wire.ClassTCP)
+	if !passes || !c.isFinishing() || c.h.w.net.HostOf(to) != c.server.Name {
+		return false
+	}
+	segment, _ := owner.k.SegmentTo(c.vip)
+	return owner.k.Reaches(c.server.k.View, segment, wire.ClassTCP)
 }
 
 // observeFinisher finds the directors that must spare a finishing server, as they must spare a primary.

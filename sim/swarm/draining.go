@@ -13,7 +13,8 @@ import (
 // Invariants S11, S13 and L4 judge what happens to the connections of the client c1.
 type drains struct {
 	returns
-	seconds    int // of drain_connections
+	seconds    int  // of drain_connections
+	unfenced   bool // d2 has no nftables
 	priorities []int
 	settings   [3]string // advert_int, nopreempt and takeover
 }
@@ -27,7 +28,7 @@ func draining(seed uint64) string {
 		g.oneOf("vrrp", "witness", "witness\n    dead_interval 0")}
 	hasFaults, world := g.below(2) == 0, g.oneOf("", " shuffle")
 	if hasFaults && g.below(10) == 0 {
-		world += " unfenced=(d2)"
+		world, g.unfenced = world+" unfenced=(d2)", true
 	}
 	fmt.Fprintf(&g.b, "# Random scenario (seed %d). Checks that planned moves break no connection.\n", seed)
 	g.say("world nodes=(%s) client=c1 seed=%d%s", strings.Join(g.nodes, ","), seed, world)
@@ -104,6 +105,9 @@ func (g *drains) fault() {
 		{"cut %s>* *>%[1]s proto=raft", ""}, {"cut %s>* *>%[1]s proto=vrrp", ""}, {"cut %s>" + other + " proto=tcp", ""},
 		{"loss *>%s 1/5", ""}}
 	kind := kinds[g.below(len(kinds))]
+	if g.unfenced && n == "d2" && (kind[0] == "kill %s" || kind[0] == "pause %s") {
+		return // S1 cannot hold without a fence
+	}
 	g.say(kind[0], n)
 	if g.below(3) == 0 {
 		g.pause()

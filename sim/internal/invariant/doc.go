@@ -12,6 +12,7 @@
 //	S10          automatic failover   sim/healer.go
 //	S11, L4      waiting clients      sim/waiter.go, sim/waiter_checks.go
 //	S12          returning members    returns.go
+//	S13          drained connections  sim/waiter_drains.go
 //
 // The checks cannot change the world. They see it through [kernel.View] and the interfaces in view.go,
 // and their only outputs are journal entries and timers. Ownership is taken from the kernels, never
@@ -56,10 +57,18 @@
 //     could not reach the client, or could also reach the owner, ends none either, however late its tickles
 //     arrive. A primary counts as an owner without the VIP, and without a running daemon, if its check passes
 //     and the releasing director has had 2 s to hear that. That ends once the releasing director has had
-//     the VIP for 30 s without hearing it.
+//     the VIP for 30 s without hearing it. The same holds for a director that is finishing its connections,
+//     until its deadline, at which it may close them without a successor.
 //   - S12: A member with nopreempt takes no VIP from one that serves, after it has reached no host for 6 s,
 //     unless the instance has notify scripts. Nor does it become a second owner after a start or a fault,
 //     if it can ask and ping the first.
+//   - S13: With drain_connections, no director passes on a SYN, a segment of a connection that it serves, or
+//     a frame that another one has passed on. None names a kept address in ARP, or keeps it for more than 6.5 s
+//     after the deadline. From 5 s after the last fault, every attempt to connect succeeds. A connection to the
+//     only owner then neither breaks nor stalls for 2 s, until 1.5 s before its deadline. Moves, pushes,
+//     upgrades, and directors that start or stay off are no faults. One case is exempt: the client has used its
+//     port again, and the VIP returns to a director that still has the earlier connection's socket, or that
+//     has lost the VIP in the last 3.6 s and still has the rule for it.
 //   - L1: Each VIP configured on a reachable director has exactly one owner, and the clients' ARP and ND
 //     entries point to that owner. No director holds a VIP that is not in its configuration. If a majority
 //     of the members can reach each other, they have a leader, have applied the same log and run the active
@@ -79,6 +88,9 @@
 //     reaches it. If a director is silent, but its host answers ARP and not for the VIP, the limit is 40 s.
 //     This is checked throughout the run. L4 does not apply if the owner cannot know the connection, because
 //     the lists are only in memory. Nor does it if the owner had tickled the client for 15 minutes before.
+//     With drain_connections, the time does not run while the owner's kernel passes the connection on to a
+//     director that has its socket and keeps the VIP. A busy connection must get an answer or end, whether the
+//     owner knows it or not.
 //
 // # When a connection can change its server
 //

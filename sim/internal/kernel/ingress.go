@@ -123,7 +123,7 @@ func (v View) PassesTo(s Socket) (to wire.MAC, passes bool) {
 	return to, false
 }
 
-// ingress runs before the firewall and the packet sockets. It reports whether it has passed a frame on.
+// ingress runs before the firewall, and before the capture of answers. It reports whether it has passed a frame on.
 func (k *Kernel) ingress(n *NIC, f *wire.Frame) bool {
 	t := k.drainTable(f.IP.Dst)
 	if t == nil || t.nic != n || k.Mono() >= t.until || f.IP.Protocol != wire.ProtoTCP {

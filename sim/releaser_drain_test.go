@@ -1,0 +1,5 @@
+package sim
+
+import "testing"
+
+func TestDrainConnections(t *testing.T) { golden(t, "testdata/drain-connections.txt") }
