@@ -23,7 +23,7 @@ type drains struct {
 func draining(seed uint64) string {
 	g := &drains{returns: returns{writer: writer{dice: wire.NewStream(seed, "draining/scenario")}}}
 	g.nodes = []string{"d1", "d2", "d3"}[:2+g.below(2)]
-	g.seconds, g.priorities = []int{6, 15, 60}[g.below(3)], []int{150, 100, 50}[:len(g.nodes)]
+	g.seconds, g.priorities = []int{6, 15, 60, 60}[g.below(4)], []int{150, 100, 50}[:len(g.nodes)]
 	g.settings = [3]string{g.oneOf("0.25", "1"), g.oneOf("", "", "    nopreempt\n"),
 		g.oneOf("vrrp", "witness", "witness\n    dead_interval 0")}
 	hasFaults, world := g.below(2) == 0, g.oneOf("", " shuffle")
@@ -37,10 +37,18 @@ func draining(seed uint64) string {
 	g.say("load c1 10.0.0.100 every=500ms")
 	g.run(3 * time.Second)
 	moves := []func(){g.maintenance, g.maintenance, g.failover, g.failover, g.failover, g.reorder, g.upgrade}
+	if hasFaults && g.below(2) == 0 { // the first fault certainly meets a drain
+		g.say("failover VI_1 d1 try")
+		g.wait(1, 2)
+		g.say("failover VI_1 d2 try")
+		g.wait(0, 3)
+		g.fault(g.oneOf("d1", "d1", "d2"))
+		g.pause()
+	}
 	for range 2 + g.below(5) {
 		moves[g.below(len(moves))]()
 		if g.pause(); hasFaults && g.below(2) == 0 {
-			g.fault()
+			g.fault(g.any())
 			g.pause()
 		}
 	}
@@ -95,16 +103,19 @@ func (g *drains) reorder() {
 func (g *drains) upgrade() { g.say("upgrade %s", g.any()) }
 
 // fault hurts one director for a while, during which the VIP may be moved again.
-func (g *drains) fault() {
-	g.lead = g.any()
-	n, other := g.lead, g.other()
-	kinds := [][2]string{{"crash %s", "start %s"}, {"crash %s", "start %s"}, {"kill %s", "start %s"},
+func (g *drains) fault(n string) {
+	g.lead = n
+	other := g.other()
+	kinds := [][2]string{{"kill %s", "start %s"},
 		{"stop %s", "start %s"}, {"pause %s", "resume %s"}, {"nic %s down", "nic %s up"},
 		{"script %s service exit=1", "script %s service exit=0"}, {"kill-worker %s checker 3s", ""},
 		{"kill-worker %s checker 40s", ""}, {"split {%s}/{*}", ""}, {"split {%s c1}/{*}", ""},
 		{"cut %s>* *>%[1]s proto=raft", ""}, {"cut %s>* *>%[1]s proto=vrrp", ""}, {"cut %s>" + other + " proto=tcp", ""},
 		{"loss *>%s 1/5", ""}}
 	kind := kinds[g.below(len(kinds))]
+	if g.below(3) == 0 {
+		kind = [2]string{"crash %s", "start %s"}
+	}
 	if g.unfenced && n == "d2" && (kind[0] == "kill %s" || kind[0] == "pause %s") {
 		return // S1 cannot hold without a fence
 	}
@@ -113,7 +124,7 @@ func (g *drains) fault() {
 		g.pause()
 		g.failover()
 	}
-	g.wait(0.1, []float64{3, 15, 15, 70}[g.below(4)])
+	g.wait(0.1, []float64{3, 15, 30, 70}[g.below(4)])
 	if kind[1] == "" {
 		g.say("heal")
 	} else {

@@ -102,7 +102,9 @@ func (c *Conn) Ends() Socket { return Socket{c.Remote, c.local} }
 func (c *Conn) Seq() uint32 { return c.ISN + 1 }
 
 // isStale reports whether a segment belongs to an earlier connection with the same ports. A reset by the kernel
-// acknowledges one more than it has received. Segments without numbers, such as tickles, fit every connection.
+// acknowledges one more than it has received. Segments without numbers, such as tickles, fit every
+// established connection. RFC 9293 3.10.7.3 demands the right number during the handshake.
 func (c *Conn) isStale(t wire.TCP) bool {
-	return c.ISN != 0 && t.Ack > 1 && t.Ack != c.Seq() && t.Ack != c.Seq()+1
+	fits := t.Ack == c.Seq() || c.connected && (t.Ack <= 1 || t.Ack == c.Seq()+1)
+	return c.ISN != 0 && !fits
 }
