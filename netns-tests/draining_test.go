@@ -97,7 +97,7 @@ func (s drainingSite) findings() (list []string) {
 	return list
 }
 
-// A drain lasts longer than all timers of release_clients. A dead clusterd keeps its clients only for 30 s.
+// A drain lasts longer than all timers of release_clients, also while the directors do not hear each other.
 func TestLongDrain(t *testing.T) {
 	s := newDrainingSite(t, waitingConf{cluster: drainFor(600)})
 	s.begin()
@@ -105,14 +105,19 @@ func TestLongDrain(t *testing.T) {
 	drain := s.drain("d1")
 	s.servesNew("d2")
 	s.signal(syscall.SIGKILL, s.worker("d1", "checker", nil))
-	for end := time.Now().Add(100 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
-		s.survive("a long drain", busy, "d1")
+	lasts := func(what string) {
+		for end := time.Now().Add(70 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
+			s.survive(what, busy, "d1")
+		}
+		s.survive(what, idle, "d1")
+		s.stillWaits(drain)
 	}
-	s.survive("a long drain", idle, "d1")
-	s.stillWaits(drain)
+	lasts("a long drain")
+	s.blockClusterPort()
+	lasts("a blocked cluster port")
 	stop := s.churn(localPort)
-	s.kill("d1")
-	s.haveErrors(45*time.Second, slices.Concat(idle, busy))
+	s.cutPower("d1")
+	s.haveErrors(10*time.Second, slices.Concat(idle, busy))
 	stop()
 }
 
@@ -167,6 +172,26 @@ func TestDrainAmongThree(t *testing.T) {
 	s.tidy()
 }
 
+// If the new owner hangs, the next one passes the packets on from its first moment.
+func TestDrainOutlastsOwner(t *testing.T) {
+	s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
+	s.addThird()
+	s.begin()
+	old := s.wait(localPort, "d1")
+	drain := s.drain("d1")
+	s.servesNew("d2")
+	s.eventually(5*time.Second, "d3 has the rules", func() string { return s.lacksPassed("d3", len(old)) })
+	s.freeze("d2")
+	lacks := func(a netip.Addr) bool { return !s.hasVIP("d3", a) }
+	for end := time.Now().Add(15 * time.Second); slices.ContainsFunc(waitingVIPs, lacks) && time.Now().Before(end); {
+		s.survive("a hang of the new owner", old, "d1")
+	}
+	s.servesNew("d3")
+	s.survive("a takeover", old, "d1")
+	closeAll(old)
+	s.returns(drain)
+}
+
 // The drain outlasts an upgrade of either director, the death of their workers, and a reload of the firewall.
 func TestDrainOutlastsRestarts(t *testing.T) {
 	s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
@@ -191,6 +216,9 @@ func TestDrainOutlastsRestarts(t *testing.T) {
 		s.signal(syscall.SIGKILL, s.worker(d, "vrrp", nil))
 		lasts("new workers on " + d)
 	}
+	s.sysctls("d1", "ipv4.conf.eth0.arp_ignore=0", "ipv4.conf.eth0.arp_announce=0")
+	lasts("a reset of the sysctls")
+	s.onlyAnswer("d2", func() { s.survive("new ARP requests", old, "d1") })
 	s.run("d2", "{ echo flush ruleset; nft list ruleset; } | nft -f -")
 	s.eventually(5*time.Second, "d2 has its rules", func() string { return s.lacksPassed("d2", len(old)) })
 	lasts("loading the saved rules")
@@ -268,6 +296,14 @@ func TestDrainEnds(t *testing.T) {
 		s.servesNew("d1")
 		s.survive("the return of the VIP", old, "d1")
 		s.down["d2"] = true
+		s.tidy()
+	})
+	t.Run("cable returns", func(t *testing.T) {
+		s, old, drain := begin(t, 120)
+		s.onSwitch("ip link set d1 nomaster")
+		s.haveErrors(5*time.Second, old)
+		s.onSwitch("ip link set d1 master $(ip -o link show type bridge | cut -d: -f2)")
+		s.returns(drain)
 		s.tidy()
 	})
 	t.Run("path breaks", func(t *testing.T) {

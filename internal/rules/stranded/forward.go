@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+// Every director has the rules for those that finish, so that they are in place whenever it gets the VIP.
+//
 // The owner's kernel passes a packet on only if a finishing director has listed its connection. Three rules keep
 // new clients and the network safe, whatever the lists say:
 //
@@ -37,7 +39,7 @@ type Forward struct {
 	// director that stays in To are kept, and so are the SYNs that the kernel has noted.
 	Rewrite bool
 	For     time.Duration
-	// From is this host's Port. Virtual is the address that answers for the VIP, which may be the same.
+	// From is this host's Port. Virtual is the address that answers for the VIP. It may be the same, or zero.
 	From, Virtual MAC
 }
 
@@ -74,11 +76,12 @@ const (
 	passing
 )
 
-// forwarding is an owner's state for one VIP.
+// forwarding is a director's state for one VIP.
 type forwarding struct {
 	stage    forwardStage
-	passages []*passage // the latest former owner first
-	from     MAC
+	passages []*passage    // the latest former owner first
+	from     [2]MAC        // see Forward
+	hasOwned bool          // the kernel may have noted SYNs
 	endsAt   time.Duration // in the kernel
 	stale    bool          // the kernel's rules differ from the passages
 	lostAt   time.Duration // when the VIP left, or 0
@@ -123,18 +126,18 @@ func (m *Machine) unforward(v *vip) {
 
 func (m *Machine) advanceForwarding(isBeat bool) {
 	for _, v := range m.vips {
-		switch f := &v.fwd; {
-		case v.DrainTime == 0 || v.present && f.lostAt > 0: // the noted SYNs are those of an earlier tenure
-			m.unforward(v)
-		case m.present == nil:
-		case !v.present && f.lostAt == 0 && f.stage != unforwarded:
-			f.lostAt = m.now
-		case !v.present && m.now-f.lostAt >= forwardsOn:
+		f := &v.fwd
+		hasLingered := f.lostAt > 0 && (v.present || m.now-f.lostAt >= forwardsOn)
+		if v.DrainTime == 0 || hasLingered { // the noted SYNs are those of an earlier tenure
 			m.unforward(v)
 		}
-		if v.present && v.DrainTime > 0 {
+		if f.hasOwned && !v.present && f.lostAt == 0 {
+			f.lostAt = m.now
+		}
+		if v.DrainTime > 0 && m.present != nil && f.lostAt == 0 {
 			m.choosePassages(v)
 			m.forward(v, isBeat)
+			f.hasOwned = v.present && f.stage != unforwarded
 		}
 	}
 }
@@ -196,9 +199,11 @@ func (m *Machine) choosePassages(v *vip) {
 		m.unforward(v)
 		return
 	}
-	hasChanged := !slices.Equal(wanted, f.passages) || wanted[0].until > f.endsAt || f.from != v.ready.Port
+	hasChanged := !slices.Equal(wanted, f.passages) || wanted[0].until > f.endsAt || f.from != v.ownMACs()
 	f.passages, f.stale = wanted, f.stale || hasChanged
 }
+
+func (v *vip) ownMACs() [2]MAC { return [2]MAC{v.ready.Port, v.mac} }
 
 // forward tells the driver what the kernel lacks.
 func (m *Machine) forward(v *vip, isBeat bool) {
@@ -224,7 +229,7 @@ func (m *Machine) forward(v *vip, isBeat bool) {
 		return
 	}
 	if v.request = adding; a.Rewrite {
-		v.request, f.stale, f.from, f.endsAt = rewriting, false, a.From, f.passages[0].until
+		v.request, f.stale, f.from, f.endsAt = rewriting, false, v.ownMACs(), f.passages[0].until
 	}
 	f.stage = max(f.stage, opening)
 	m.emit(a)
@@ -248,8 +253,8 @@ func (p *passage) untold(v *vip) (conns []Conn) {
 			}
 		}
 	}
-	if p.sums = p.list.book.sums; len(conns) == 0 {
-		return nil
+	if p.sums = p.list.book.sums; len(conns) == 0 || !v.isLocal() {
+		return conns
 	}
 	own := setOf(v.conns[:]...)
 	return slices.DeleteFunc(conns, func(c Conn) bool { return own[c] })

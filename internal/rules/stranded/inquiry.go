@@ -23,8 +23,8 @@ const (
 	reportWait = 2400 * time.Millisecond
 	// aloneLimit is how long a director that reaches no client at all goes on asking.
 	aloneLimit = time.Hour
-	// spareFor is how long a silent primary or finishing director keeps its clients while its host may be
-	// up. That is longer than a restart or an upgrade of its clusterd takes.
+	// spareFor is how long a silent primary without the VIP keeps its clients while its host may be up, and a
+	// finishing director whose host cannot be asked. That is longer than a restart or an upgrade of its clusterd takes.
 	spareFor = 30 * time.Second
 )
 

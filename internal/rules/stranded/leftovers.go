@@ -38,18 +38,22 @@ func (m *Machine) noteHeard(member string) {
 		return
 	}
 	for _, v := range m.vips {
-		if v.unrivalled {
+		if v.unrivalled || v.isFinishing() {
 			m.beginReview(v)
 		}
 	}
 }
 
-// followTenures begins a review for each VIP that this host has won, and ends that of any other.
+// followTenures begins a review for each VIP that this host has won, and ends that of any other. A
+// finishing director may have a review too, or it would wait for clients that have been released.
 func (m *Machine) followTenures() {
 	for _, v := range m.vips {
-		if !v.unrivalled {
+		switch {
+		case v.isFinishing():
+			v.review.rivalled = true
+		case !v.unrivalled:
 			v.review = review{rivalled: true}
-		} else if v.review.rivalled {
+		case v.review.rivalled:
 			m.beginReview(v)
 		}
 	}
@@ -90,7 +94,7 @@ func (m *Machine) promptOwn(out *volley) {
 			return
 		}
 		if r.round++; r.round == len(reviewPauses) {
-			*r = review{}
+			*r = review{rivalled: r.rivalled}
 		} else {
 			r.due = m.now + reviewPauses[r.round]
 		}

@@ -119,7 +119,7 @@ func (m *Machine) inspected(found Inspection) {
 func (m *Machine) obstacleFrom(c *listCopy, v *vip) Cause {
 	e := c.entry(v.Addr)
 	switch {
-	case v.ready.CannotKeep != "":
+	case v.ready.CannotKeep != "" && !v.isFinishing(): // meanwhile Keep decides, because it can repair
 		return v.ready.CannotKeep
 	case e.Obstacle != "":
 		return e.Obstacle
@@ -186,7 +186,7 @@ func (m *Machine) endRound() {
 func (m *Machine) beginRound() {
 	for _, v := range m.vips {
 		isListed := slices.ContainsFunc(m.round.vips, func(o VIP) bool { return o.domain() == v.domain() })
-		needsPaths := v.DrainTime > 0 && v.ready.CannotKeep == "" && (v.held() || v.isFinishing())
+		needsPaths := v.DrainTime > 0 && v.ready.CannotKeep == "" && v.held() || v.isFinishing()
 		if needsPaths && !isListed && m.askDuePaths(v) {
 			m.round = round{append(m.round.vips, v.VIP), m.now + testFor}
 		}

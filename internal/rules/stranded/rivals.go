@@ -33,6 +33,7 @@ const (
 	unasked   presence = iota
 	absent             // it has not answered
 	maybeUp            // it keepsClients, and its host is not known to be down; see spareFor
+	finishes           // it is finishing, and its host answers; its kernel does that until the deadline
 	claimsVIP          // it answers for the VIP
 )
 
@@ -111,6 +112,8 @@ func (m *Machine) presenceOf(c *listCopy, e *entry, v *vip, ev Sought) presence 
 		return claimsVIP
 	case heard || !m.keepsClients(v, word):
 		return absent
+	case forHost && word.keepsUntil > m.now:
+		return finishes
 	case forHost || !word.Host.Addr.IsValid(): // older releases do not name their host
 		return maybeUp
 	case slices.Contains(ev.Hosts, Neighbour{v.Interface, word.Host.Addr}):

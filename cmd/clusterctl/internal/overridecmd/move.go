@@ -72,8 +72,9 @@ test connections.
 
 With drain_connections in the cluster block, the director finishes the TCP
 connections of its own programs, such as nginx. The command shows their number,
-and waits until none is left or the keyword's time is up. Only --timeout
-shortens this wait. Interrupting the command does not end the drain. Without
+and waits until none is left or the keyword's time is up. The rest are then
+reset, which does not change the exit status. Only --timeout shortens this
+wait. Interrupting the command does not end the drain. Without
 the keyword, the command says how many connections the move breaks.
 
 The exit status is 0 only if the director holds no VIP, and its VIPs are on

@@ -83,6 +83,7 @@ func (v *vacancy) judge(st *health.Status, l health.VIPLine) (why string, final 
 	case len(l.Owners) > 1:
 		return name + " is on both " + strings.Join(l.Owners, " and "), false
 	case len(l.Owners) == 1:
+		v.nameOwner(l.Instance, l.Owner) // among backups of equal priority, the fastest takes over
 		return v.judgeOwner(st, l, was.State == vrrp.Master.String()), false
 	case l.Owner != "" || l.OfStranger() || l.Beside != "" && own.Master.IsValid():
 		return v.judgeAdverts(l, *own, *was)
@@ -169,7 +170,7 @@ func (v *vacancy) loweredSuccessor(instances []node.InstanceStatus) string {
 	return ""
 }
 
-// nameOwner completes a move whose successor was not known beforehand.
+// nameOwner gives a move its actual successor.
 func (v *vacancy) nameOwner(instance, owner string) {
 	for k, m := range v.answer.Moves {
 		if m.Instance == instance {

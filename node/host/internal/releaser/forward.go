@@ -21,8 +21,8 @@ func (r *Releaser) inOrder(change func()) {
 	})
 }
 
-// forward performs stranded.Forward. A client on this host cannot reach the former owner, because the VIP is
-// local now. It gets its error at once.
+// forward performs stranded.Forward. A client on the owner cannot reach the former owner, because the VIP is
+// local. It gets its error at once.
 func (r *Releaser) forward(a stranded.Forward) {
 	link, err := net.InterfaceByName(a.VIP.Link)
 	if err == nil {
@@ -42,5 +42,7 @@ func (r *Releaser) forward(a stranded.Forward) {
 			conns = append(conns, stranded.Probe{Conn: c})
 		}
 	}
-	endLocal(conns)
+	if len(conns) > 0 && !isAway(a.VIP.Addr) {
+		endLocal(conns)
+	}
 }

@@ -19,7 +19,11 @@ import (
 func (r *Releaser) keep(a stranded.Keep) {
 	vip := a.VIP.Addr
 	networks, _ := rtnetlink.Networks() // the next beat looks again
-	if len(keptaddr.Missing(vip, a.VIP.Link, networks)) > 0 {
+	isSilent := func() bool { return len(keptaddr.Missing(vip, a.VIP.Link, networks)) == 0 }
+	if !isSilent() {
+		silence(a.VIP.Link)
+	}
+	if !isSilent() {
 		_ = keptaddr.Remove(vip) // Unkeep tries again
 		r.step(stranded.NotKeeping{VIP: vip, Cause: stranded.NotSilent})
 		return
@@ -32,6 +36,15 @@ func (r *Releaser) keep(a stranded.Keep) {
 		r.host.Log.Warn("cannot finish the connections to a VIP that has moved", "instance", a.VIP.Instance,
 			"vip", vip, "error", err)
 		r.step(stranded.NotKeeping{VIP: vip, Cause: stranded.NotKept})
+	}
+}
+
+// silence repairs the settings of the VIP's own interface, for which the vrrp worker would need some seconds. The
+// caller looks at the result.
+func silence(link string) {
+	_ = rtnetlink.Setting{Path: keptaddr.Sysctl(link, "arp_announce"), Value: "2"}.Set()
+	if !keptaddr.Ignores(link) {
+		_ = rtnetlink.Setting{Path: keptaddr.Sysctl(link, "arp_ignore"), Value: "1"}.Set() // as use_vmac needs it
 	}
 }
 
