@@ -48,7 +48,7 @@ func drainTimeHint(text string) string {
 	case err == nil && t >= time.Second && t <= maxDrainSeconds*time.Second:
 		return fmt.Sprintf("write %d, without a unit", t/time.Second)
 	}
-	return "put the longest time first, and any instance names after it: drain_connections 300"
+	return "write whole seconds, and any instance names after them: drain_connections 300"
 }
 
 // checkDrains validates the drain_connections lines against the instances that they cover.

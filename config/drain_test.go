@@ -35,7 +35,7 @@ func TestDrainConnections(t *testing.T) {
 		{web, "drain_connections -1", `error: not "-1"`},
 		{web, "drain_connections 1.5", `error: not "1.5"`},
 		{web, "drain_connections 86401", `error: not "86401"`},
-		{web, "drain_connections WEB 300", "error: put the longest time first"},
+		{web, "drain_connections WEB 300", "error: write whole seconds"},
 
 		// Each refusal is followed by its remedy.
 		{db, "drain_connections 9", `error: add the line "drain_connections 0 DB"`},

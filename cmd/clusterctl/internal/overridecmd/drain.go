@@ -28,7 +28,8 @@ type drainOutcome struct {
 	// Undone says that the command has ended its own drain again.
 	Undone bool `json:"undone,omitempty"`
 
-	stranded string // a VIP that has not returned after Undone
+	stranded  string // a VIP that has not returned after Undone
+	undrained bool   // somebody else has ended the drain
 }
 
 // drain follows one drain from its plan to its outcome.

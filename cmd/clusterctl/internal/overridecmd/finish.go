@@ -65,7 +65,8 @@ func (d *drain) finish(ctx, limited context.Context, probes *verification) (fini
 	m := newMeter(d.c)
 	status := func(ctx context.Context) (*health.Status, error) { return health.Of(ctx, d.cl) }
 	waited, err := r.await(waitCtx, status, m)
-	if d.Unsafe = r.unsafe; err == nil && waited && len(r.unsafe) == 0 {
+	d.Unsafe, d.undrained = r.unsafe, r.undrained
+	if err == nil && waited && len(r.unsafe) == 0 {
 		err = d.awaitOwners(ctx, limited) // a new owner may have failed meanwhile
 	}
 	return finishOutcome{Finished: r.results}, err

@@ -358,6 +358,8 @@ func (m *moveFlags) show(w io.Writer, r moveReport) {
 	}
 	if r.Undone {
 		r.summary = "the drain was undone; to keep it in any case, add --force"
+	} else if r.undrained {
+		r.summary = m.req.Node + " is no longer drained; somebody has run clusterctl undrain"
 	}
 	if m.isDrain() && len(r.Unsafe)+len(r.probes.failing) > 0 {
 		console.Say(w, "do not stop %s; see clusterctl status\n", console.Clean(m.req.Node))

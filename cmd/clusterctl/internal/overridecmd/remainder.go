@@ -36,13 +36,17 @@ type remainder struct {
 	progress finishing.Progress
 	results  []finishing.Result
 	unsafe   []string
+
+	counts    map[string]int // the last one of each instance
+	undrained bool           // somebody has ended the drain
 }
 
 // newRemainder takes the status from before the drain. The other directors' reports and files also show which
 // instances have the keyword, in case the drained director was restarting then.
 func newRemainder(name string, before *health.Status, files map[string]*config.Config,
 	moves []directors.Move) *remainder {
-	r := &remainder{name: name, open: map[string]bool{}, omitted: map[string]time.Time{}}
+	r := &remainder{name: name, open: map[string]bool{}, omitted: map[string]time.Time{},
+		counts: map[string]int{}}
 	own := lineOf(before, name)
 	if _, runs := checkerOf(own); !runs && !isSilent(own) {
 		return r
@@ -92,7 +96,7 @@ func (r *remainder) look(st *health.Status, now time.Time) (waits bool) {
 	if r.checker = checker.PID; isCurrent {
 		for _, d := range own.Drains {
 			if d.Phase != stranded.Idle {
-				r.open[d.Instance] = true
+				r.open[d.Instance], r.counts[d.Instance] = true, d.Connections
 			}
 		}
 		for _, instance := range r.pending() {
@@ -114,6 +118,7 @@ func (r *remainder) judge(st *health.Status, instance string, now time.Time) {
 	switch {
 	case in != nil && in.State == vrrp.Master.String():
 		r.unsafe = append(r.unsafe, fmt.Sprintf("%s has returned to %s", instance, r.name))
+		r.undrained = lineOf(st, r.name).Drained == nil
 	case reported && d.Phase != stranded.Idle:
 		delete(r.omitted, instance)
 	case reported && !wasBusy:
@@ -126,7 +131,7 @@ func (r *remainder) judge(st *health.Status, instance string, now time.Time) {
 	case now.Sub(r.omitted[instance]) >= reportsWithin:
 		if wasBusy && !reported {
 			r.results = append(r.results, finishing.Result{Instance: instance, From: r.name,
-				Outcome: stranded.Outcome{Cause: stranded.Stopped}})
+				Outcome: stranded.Outcome{Cause: stranded.Stopped, Connections: r.counts[instance]}})
 		}
 		delete(r.open, instance)
 	}
@@ -144,7 +149,7 @@ func (r *remainder) pending() (names []string) {
 // String says what the wait is for.
 func (r *remainder) String() string {
 	if r.progress.Active() {
-		return r.progress.String()
+		return "the VIPs have moved; " + r.progress.String()
 	}
 	return fmt.Sprintf("%s has not yet reported on its connections to %s", r.name,
 		finishing.Names(r.pending()))
