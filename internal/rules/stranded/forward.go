@@ -111,7 +111,7 @@ type passage struct {
 func (m *Machine) adoptPassages(v *vip, macs []MAC) {
 	for _, mac := range macs {
 		v.fwd.passages = append(v.fwd.passages, &passage{mac: mac, until: m.now + adoptedFor, adopted: true})
-		v.fwd.stage = reviewing
+		v.fwd.stage, v.fwd.hasOwned = reviewing, true // the VIP may have left while no worker ran
 	}
 }
 
@@ -131,7 +131,7 @@ func (m *Machine) advanceForwarding(isBeat bool) {
 		if v.DrainTime == 0 || hasLingered { // the noted SYNs are those of an earlier tenure
 			m.unforward(v)
 		}
-		if f.hasOwned && !v.present && f.lostAt == 0 {
+		if f.hasOwned && m.present != nil && !v.present && f.lostAt == 0 {
 			f.lostAt = m.now
 		}
 		if v.DrainTime > 0 && m.present != nil && f.lostAt == 0 {

@@ -93,7 +93,7 @@ func TestDrainWaitsForConnections(t *testing.T) {
 			70: reports(stranded.Drain{Phase: stranded.Idle}), 72: finishes(4), 80: omits, 88: done}, 88, none},
 		"restart at first": {restarting, moveOfWeb, script{0: restarting, 20: finishes(2), 30: done}, 30, none},
 		"keyword removed": {owns, moveOfWeb, script{0: finishes(5), 5: omits}, 15,
-			"d1 is not finishing connections to WEB: " + stranded.Stopped.Explain("d1", "d2")},
+			"! 5 connections to WEB on d1 were reset: " + stranded.Stopped.Explain("d1", "d2")},
 		"director dies": {owns, moveOfWeb, script{0: finishes(5), 5: away}, 360,
 			"unsafe: d1 does not report that its connections to WEB have ended"},
 		"move unseen": {owns, moveOfWeb, script{0: owns}, 60,
@@ -120,7 +120,7 @@ func TestDrainWaitsForConnections(t *testing.T) {
 func TestDrainShowsCount(t *testing.T) {
 	const hint = idleHint + "d1\n"
 	line := func(count, left string) string {
-		return "d1 is finishing " + count + " connections to WEB; " + left + " s left"
+		return "the VIPs have moved; d1 is finishing " + count + " connections to WEB; " + left + " s left"
 	}
 	show := func(s script, width int) string {
 		var b strings.Builder
