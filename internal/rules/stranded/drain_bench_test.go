@@ -50,6 +50,13 @@ func (b *bench) move(from, to *director) {
 	b.become(from, Relieved)
 }
 
+// restart replaces a director's worker, which finds some state in the kernel.
+func (b *bench) restart(d *director, life uint64, s Standing, found Readiness) {
+	d.Machine, d.dead = New(life), false
+	b.step(d, Configure{Site: drainSite, Found: Inspection{vip4: found, vip6: found}})
+	b.become(d, s)
+}
+
 func (b *bench) actForDrain(d *director, a Action) {
 	switch a := a.(type) {
 	case Inspect:

@@ -23,8 +23,9 @@ const (
 	// forwardsOn is how long a director that has lost a VIP still passes on what the routers send to it. Its
 	// own kernel would reset those connections while it is finishing.
 	forwardsOn = 3 * time.Second
-	// adoptedFor is how long the rules of a previous worker stay without a word from their directors.
-	adoptedFor = 10 * time.Second
+	// adoptedFor is how long the rules of a previous worker stay without a word from their directors. If
+	// one of those is dead, its clients hang for that long.
+	adoptedFor = 8 * time.Second
 	// listSettles is how long after a move the list of a finishing director may lack its newest connections.
 	listSettles = arpSettles + beat
 )
@@ -190,7 +191,7 @@ func (m *Machine) choosePassages(v *vip) {
 		wanted = append(wanted, p)
 	}
 	for _, p := range f.passages {
-		if p.adopted && m.now < p.until {
+		if p.adopted && m.now < p.until && !m.hearsPort(v, p.mac) {
 			wanted = append(wanted, p)
 		}
 	}
@@ -204,6 +205,16 @@ func (m *Machine) choosePassages(v *vip) {
 }
 
 func (v *vip) ownMACs() [2]MAC { return [2]MAC{v.ready.Port, v.mac} }
+
+// hearsPort reports whether the director with a MAC address is heard.
+func (m *Machine) hearsPort(v *vip, port MAC) bool {
+	for c, e := range m.entriesOf(v) {
+		if c.live(m.now) && slices.Equal(e.Port, port[:]) {
+			return true
+		}
+	}
+	return false
+}
 
 // forward tells the driver what the kernel lacks.
 func (m *Machine) forward(v *vip, isBeat bool) {

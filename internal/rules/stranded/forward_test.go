@@ -44,6 +44,29 @@ func TestForwardAnsweredInTheNextDrain(t *testing.T) {
 	}
 }
 
+// A restarted worker keeps the rules of a drain that goes on. It soon removes those of a drain that has ended.
+func TestAdoptedRules(t *testing.T) {
+	for name, tt := range map[string]struct {
+		meanwhile func(*bench)
+		within    time.Duration
+		tables    int
+	}{
+		"goes on":       {func(*bench) {}, 20 * time.Second, 2},
+		"has restarted": {func(b *bench) { b.restart(b.d1, 3, Standby, Readiness{Port: b.d1.ready.Port}) }, time.Second, 0},
+		"is dead":       {func(b *bench) { b.d1.dead = true }, 9 * time.Second, 0},
+	} {
+		b, _ := newDrainBench(t, nil)
+		b.move(b.d1, b.d2)
+		b.run(2 * time.Second)
+		b.d2.dead = true
+		tt.meanwhile(b)
+		b.restart(b.d2, 4, Serving, Readiness{Port: b.d2.ready.Port, ForwardsTo: []MAC{b.d1.ready.Port}})
+		if b.run(tt.within); len(b.d2.passed) != tt.tables {
+			t.Errorf("the former owner %s: %d tables after %v", name, len(b.d2.passed), tt.within)
+		}
+	}
+}
+
 func TestRefusalIsForgotten(t *testing.T) {
 	b, conns := newDrainBench(t, func(b *bench) { b.d2.refuses = true })
 	b.move(b.d1, b.d2)
