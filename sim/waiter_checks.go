@@ -233,8 +233,9 @@ func (c *waiter) judgeWait() {
 	hasTickled := c.tickler == owner && c.ticklerSince == c.holders[owner]
 	isGivenUp := hasTickled && c.settledAt-c.firstTickle > triesFor
 	waits := !works && !isGivenUp && c.isRemembered(owner)
-	if c.isBusy { // its own packets find out, so no list is needed
-		waits = w.Now()-c.answeredAt >= limit
+	if c.isBusy { // its own packets find out without a list, once an owner that was isolated sends resets again
+		isDue := c.isRemembered(owner) || w.Now()-c.settledAt >= limit+endsWithin
+		waits = isDue && w.Now()-c.answeredAt >= limit
 	}
 	if waits && c.conn.Open() {
 		c.reported = true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/internal/rules/stranded"
+	"quorate/node"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/wire"
 )
@@ -16,6 +17,8 @@ import (
 const (
 	// calmAfter is how long after a fault S13 protects connections again.
 	calmAfter = 5 * time.Second
+	// calmAfterBlock also covers the pause until a path that has failed its test is tested again.
+	calmAfterBlock = 13 * time.Second
 	// longestStall is how long a planned move may leave a request unanswered.
 	longestStall = 2 * time.Second
 	// rulesStay is how long a director passes packets on after it has lost the VIP, plus one beat.
@@ -27,7 +30,7 @@ const (
 // drainWitness has the facts about a client's way to a VIP with drain_connections. Like those of witness, they never
 // come from a stranded.Machine.
 type drainWitness struct {
-	faultAt time.Duration             // when the last fault was seen
+	calmAt  time.Duration             // when the last fault no longer counts
 	lostAt  map[*daemon]time.Duration // when each director last had the VIP
 	running []*daemon                 // at the last look
 	connFacts
@@ -67,15 +70,29 @@ func (c *waiter) isSound(d *daemon) bool {
 			return false
 		}
 	}
-	isCutOff := func(o *daemon) bool { return o != d && o.proc != nil && !c.isClear(d.k, o.k, ^wire.Class(0)) }
-	return !slices.ContainsFunc(c.h.w.members, isCutOff)
+	isCutOff := func(o *Host) bool {
+		isNeeded := o.server || o.d != d && o.d.proc != nil
+		return isNeeded && (!c.isClear(d.k, o.k, ^wire.Class(0)) || o.faults != "")
+	}
+	isDown := func(n *kernel.NIC) bool { return !n.Up() || !d.k.HasAddrs(n.Segment) }
+	return len(d.tracked) == 0 && !slices.ContainsFunc(d.k.NICs(), isDown) &&
+		!slices.ContainsFunc(c.h.w.hosts, isCutOff)
+}
+
+// failsPathTest reports whether a director hears another one whose test frames may not come.
+func (c *waiter) failsPathTest(d *daemon) bool {
+	return slices.ContainsFunc(c.running, func(o *daemon) bool {
+		isHeard := o != d && o.k.Reaches(d.k.View, 0, wire.ClassRaft)
+		return isHeard && (d.k.DropsInput() || o.k.DropsInput() || !c.isClear(d.k, o.k, wire.ClassTCP|wire.ClassRaft))
+	})
 }
 
 // observeFaults counts the moment at which a director stops as a fault, but neither its absence nor its start.
-// An upgrade is no fault either.
+// An upgrade is no fault either. A second without an owner is one.
 func (c *waiter) observeFaults() {
 	w := c.h.w
-	hasFault := (worldView{w}).MaxDelay() >= slowNetwork ||
+	isHealing := func(o node.VIPOrder) bool { return o.Kind() == node.OverrideHealing }
+	hasFault := (worldView{w}).MaxDelay() >= slowNetwork || slices.ContainsFunc(w.orders, isHealing) ||
 		slices.ContainsFunc(c.running, func(d *daemon) bool { return d.proc == nil })
 	c.running = c.running[:0]
 	for _, d := range w.members {
@@ -85,8 +102,12 @@ func (c *waiter) observeFaults() {
 		}
 		c.running, hasFault = append(c.running, d), hasFault || !c.isSound(d)
 	}
-	if hasFault || len(c.running) == 0 {
-		c.faultAt, c.protected = w.Now(), false
+	hadVIP := func(d *daemon) bool { return d.k.Local(c.vip) || c.lostAt[d] > 0 && w.Now()-c.lostAt[d] < Patience }
+	if hasFault || !slices.ContainsFunc(c.running, hadVIP) {
+		c.calmAt, c.protected = max(c.calmAt, w.Now()+calmAfter), false
+	}
+	if hasFault && slices.ContainsFunc(c.running, c.failsPathTest) {
+		c.calmAt = w.Now() + calmAfterBlock
 	}
 }
 
@@ -114,7 +135,7 @@ func (c *waiter) observeDrain() {
 		if now-c.holders[s] >= waiterLook {
 			c.promisedUntil = 0
 		}
-		isSettled := now-c.faultAt >= calmAfter && len(c.holders) == 1
+		isSettled := now >= c.calmAt && len(c.holders) == 1
 		if !c.protected && isSettled && c.hasSocket() {
 			c.protected, c.answeredAt = true, now
 		}
@@ -213,7 +234,7 @@ func (c *waiter) judgeBreak(r kernel.Result) {
 	switch {
 	case c.server != nil && c.isPromised():
 		w.check.HarmfulDrain("the %s connection of %s to %s has broken without a fault", c.name, c.h.Name, c.server.Name)
-	case !c.conn.Connected() && w.Now()-c.faultAt >= calmAfter+c.conn.Timeout:
+	case !c.conn.Connected() && w.Now()-c.conn.Timeout >= c.calmAt:
 		w.check.HarmfulDrain("%s cannot connect to %v without a fault: %s", c.h.Name, c.vip, r.Detail)
 	}
 }

@@ -63,12 +63,13 @@
 //     unless the instance has notify scripts. Nor does it become a second owner after a start or a fault,
 //     if it can ask and ping the first.
 //   - S13: With drain_connections, no director passes on a SYN, a segment of a connection that it serves, or
-//     a frame that another one has passed on. None names a kept address in ARP, or keeps it for more than 6.5 s
-//     after the deadline. From 5 s after the last fault, every attempt to connect succeeds. A connection to the
-//     only owner then neither breaks nor stalls for 2 s, until 1.5 s before its deadline. Moves, pushes,
-//     upgrades, and directors that start or stay off are no faults. One case is exempt: the client has used its
-//     port again, and the VIP returns to a director that still has the earlier connection's socket, or that
-//     has lost the VIP in the last 3.6 s and still has the rule for it.
+//     a frame that another one has passed on. None names a kept address in ARP, or keeps it for more than 6.5
+//     s after the deadline. From 5 s after the last fault, or 13 s if that could fail the test of a path,
+//     every attempt to connect succeeds. A connection to the only owner then neither breaks nor stalls for 2
+//     s, until 1.5 s before its deadline. Moves, pushes, upgrades, and directors that start or stay off are
+//     no faults. One case is exempt: the client has used its port again, and the VIP returns to a director
+//     that still has the earlier connection's socket, or that has lost the VIP in the last 3.6 s and still
+//     has the rule for it.
 //   - L1: Each VIP configured on a reachable director has exactly one owner, and the clients' ARP and ND
 //     entries point to that owner. No director holds a VIP that is not in its configuration. If a majority
 //     of the members can reach each other, they have a leader, have applied the same log and run the active
@@ -89,8 +90,8 @@
 //     This is checked throughout the run. L4 does not apply if the owner cannot know the connection, because
 //     the lists are only in memory. Nor does it if the owner had tickled the client for 15 minutes before.
 //     With drain_connections, the time does not run while the owner's kernel passes the connection on to a
-//     director that has its socket and keeps the VIP. A busy connection must get an answer or end, whether the
-//     owner knows it or not.
+//     director that has its socket and keeps the VIP. A busy connection must get an answer or end even if the
+//     owner cannot know it, but may then take 10 s longer.
 //
 // # When a connection can change its server
 //
