@@ -233,7 +233,7 @@ func (c *waiter) judgeWait() {
 	hasTickled := c.tickler == owner && c.ticklerSince == c.holders[owner]
 	isGivenUp := hasTickled && c.settledAt-c.firstTickle > triesFor
 	waits := !works && !isGivenUp && c.isRemembered(owner)
-	if c.isBusy { // its own packets find out without a list, once an owner that was isolated sends resets again
+	if c.isBusy { // its own packets find out without a list, unless the owner suppresses resets
 		isDue := c.isRemembered(owner) || w.Now()-c.settledAt >= limit+endsWithin
 		waits = isDue && w.Now()-c.answeredAt >= limit
 	}

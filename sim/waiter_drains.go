@@ -83,7 +83,8 @@ func (c *waiter) isSound(d *daemon) bool {
 func (c *waiter) failsPathTest(d *daemon) bool {
 	return slices.ContainsFunc(c.running, func(o *daemon) bool {
 		isHeard := o != d && o.k.Reaches(d.k.View, 0, wire.ClassRaft)
-		return isHeard && (d.k.DropsInput() || o.k.DropsInput() || !c.isClear(d.k, o.k, wire.ClassTCP|wire.ClassRaft))
+		isFiltered := d.k.DropsInput() || o.k.DropsInput()
+		return isHeard && (isFiltered || !c.isClear(d.k, o.k, wire.ClassTCP|wire.ClassRaft))
 	})
 }
 
@@ -102,7 +103,9 @@ func (c *waiter) observeFaults() {
 		}
 		c.running, hasFault = append(c.running, d), hasFault || !c.isSound(d)
 	}
-	hadVIP := func(d *daemon) bool { return d.k.Local(c.vip) || c.lostAt[d] > 0 && w.Now()-c.lostAt[d] < Patience }
+	hadVIP := func(d *daemon) bool {
+		return d.k.Local(c.vip) || c.lostAt[d] > 0 && w.Now()-c.lostAt[d] < Patience
+	}
 	if hasFault || !slices.ContainsFunc(c.running, hadVIP) {
 		c.calmAt, c.protected = max(c.calmAt, w.Now()+calmAfter), false
 	}

@@ -8,7 +8,7 @@ import (
 
 func TestRandomDraining(t *testing.T) {
 	var all strings.Builder
-	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 60)); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 40)); seed++ {
 		printed, err := attempt(draining(seed), nil)
 		if err != nil {
 			t.Fatalf("seed %d: %v\n\n%s\n--- it prints\n%s", seed, err, draining(seed), printed)

@@ -44,7 +44,7 @@ func TestForwardAnsweredInTheNextDrain(t *testing.T) {
 	}
 }
 
-// A restarted worker keeps the rules of a drain that goes on. It soon removes those of a drain that has ended.
+// A restarted worker keeps the rules of a drain that goes on, and soon removes any others.
 func TestAdoptedRules(t *testing.T) {
 	for name, tt := range map[string]struct {
 		meanwhile func(*bench)
@@ -52,7 +52,7 @@ func TestAdoptedRules(t *testing.T) {
 		tables    int
 	}{
 		"goes on":       {func(*bench) {}, 20 * time.Second, 2},
-		"has restarted": {func(b *bench) { b.restart(b.d1, 3, Standby, Readiness{Port: b.d1.ready.Port}) }, time.Second, 0},
+		"has restarted": {func(b *bench) { b.restart(b.d1, 3, Standby, b.d1.ready) }, time.Second, 0},
 		"is dead":       {func(b *bench) { b.d1.dead = true }, 9 * time.Second, 0},
 	} {
 		b, _ := newDrainBench(t, nil)
@@ -100,7 +100,8 @@ func TestHostileDrainNotices(t *testing.T) {
 		m.Step(0, Configure{Site: drainSite, Found: Inspection{vip4: {Port: MAC{2}}}})
 		m.Step(0, Standings{vip4: Serving})
 		m.Step(0, Present{vip4: {2}})
-		m.Step(time.Second, Heard{"d1", topicNotice, []byte(`{"life":1,"vips":[{"vip":"192.0.2.240",` + fields + `}]}`)})
+		notice := `{"life":1,"vips":[{"vip":"192.0.2.240",` + fields + `}]}`
+		m.Step(time.Second, Heard{"d1", topicNotice, []byte(notice)})
 		for _, a := range m.Ready() {
 			switch a := a.(type) {
 			case Forward:
