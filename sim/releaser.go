@@ -27,6 +27,7 @@ type releaser struct {
 	present   stranded.Present
 	claims    []stranded.Claim // of the present phase of a Seek
 	stopping  bool
+	startedAt time.Duration
 	listening []stranded.VIP // for test frames
 	queued    []func()       // changes of nftables
 }
@@ -50,7 +51,7 @@ func (d *daemon) configureRelease(c *config.Config) {
 	if d.releaser() == nil {
 		d.releasers, d.hasStopped = d.releasers+1, false
 		life := uint64(slices.Index(d.w.members, d)+1)<<32 | d.releasers
-		d.proc.releaser = &releaser{d: d, m: stranded.New(life)}
+		d.proc.releaser = &releaser{d: d, m: stranded.New(life), startedAt: d.w.Now()}
 		d.k.ServeLocally()
 	}
 	r := d.releaser()

@@ -144,6 +144,9 @@ func (c *waiter) observeDrain() {
 		}
 	case c.deadline == 0:
 		c.deadline = now + s.drainTime(c.vip)
+		if r := s.releaser(); r != nil && now-r.startedAt < waiterLook { // it may not have seen the VIP leave
+			c.protected = false
+		}
 		c.promisedUntil = cmp.Or(c.promisedUntil, c.deadline)
 		c.finisherTo, c.spares = map[*releaser]bool{}, map[*releaser]time.Duration{}
 	}
