@@ -80,12 +80,14 @@ const (
 // forwarding is a director's state for one VIP.
 type forwarding struct {
 	stage    forwardStage
-	passages []*passage    // the latest former owner first
-	from     [2]MAC        // see Forward
-	hasOwned bool          // the kernel may have noted SYNs
-	endsAt   time.Duration // in the kernel
-	stale    bool          // the kernel's rules differ from the passages
-	lostAt   time.Duration // when the VIP left, or 0
+	passages []*passage        // the latest former owner first
+	from     [2]MAC            // see Forward
+	wasHeld  bool              // at the last step
+	hasOwned bool              // the kernel may have noted SYNs
+	endsAt   time.Duration     // in the kernel
+	stale    bool              // the kernel's rules differ from the passages
+	lostAt   time.Duration     // when the VIP left, or 0
+	compared [pageCount]uint32 // the sums of the owner's pages, see dropReused
 }
 
 // request is the Forward that the driver is working on.
@@ -136,6 +138,11 @@ func (m *Machine) advanceForwarding(isBeat bool) {
 			f.lostAt = m.now
 		}
 		if v.DrainTime > 0 && m.present != nil && f.lostAt == 0 {
+			if v.held() && !f.wasHeld { // this host's list is still that of an earlier tenure
+				f.stage = min(f.stage, reviewing)
+			}
+			f.wasHeld = v.held()
+			m.dropReused(v)
 			m.choosePassages(v)
 			m.forward(v, isBeat)
 			f.hasOwned = v.present && f.stage != unforwarded
@@ -219,7 +226,9 @@ func (m *Machine) hearsPort(v *vip, port MAC) bool {
 // forward tells the driver what the kernel lacks.
 func (m *Machine) forward(v *vip, isBeat bool) {
 	f := &v.fwd
-	if len(f.passages) == 0 || v.request != noRequest {
+	// Adopted rules may be past their deadline, and have then noted no SYNs. A new deadline would revive them.
+	isNeeded := slices.ContainsFunc(f.passages, func(p *passage) bool { return !p.adopted })
+	if !isNeeded || v.request != noRequest {
 		return
 	}
 	if f.stage == reviewing && !m.scanning(v) {
@@ -231,7 +240,7 @@ func (m *Machine) forward(v *vip, isBeat bool) {
 	for _, p := range f.passages {
 		var conns []Conn
 		if f.stage == passing {
-			conns = p.untold(v)
+			conns = m.withoutReused(v, p, p.untold(v))
 		}
 		a.To = append(a.To, Passage{MAC: p.mac, Conns: conns, Addr: p.addr, Unheard: p.adopted})
 		hasNews = hasNews || len(conns) > 0
