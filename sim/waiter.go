@@ -78,6 +78,9 @@ func (c *waiter) Connected() {
 	for _, d := range c.h.w.members {
 		if d.k.Expects(c.conn.Ends(), c.conn.Seq()) {
 			c.server, c.witness = d, newWitness(c.h.w.Now())
+			if c.lastServer != d {
+				c.lastServer, c.movedAt = d, c.h.w.Now()
+			}
 			c.connFacts = connFacts{answeredAt: c.h.w.Now()}
 		}
 	}

@@ -33,6 +33,9 @@ type drainWitness struct {
 	calmAt  time.Duration             // when the last fault no longer counts
 	lostAt  map[*daemon]time.Duration // when each director last had the VIP
 	running []*daemon                 // at the last look
+	// movedAt is when a connection was first accepted by another director than the one before it, lastServer.
+	movedAt    time.Duration
+	lastServer *daemon
 	connFacts
 }
 
@@ -164,6 +167,7 @@ func (c *waiter) observeDrain() {
 
 // mistakes reports whether a director has got the VIP back, and cannot tell the connection from an earlier one with
 // the same ports. Either it still has the socket of that, or the rules of its last tenure, which has just ended.
+// Or it has been a backup, and the news that the port now leads to another director has not reached it.
 func (c *waiter) mistakes(d *daemon) bool {
 	since, holds := c.holders[d]
 	if !holds || d == c.server {
@@ -171,7 +175,8 @@ func (c *waiter) mistakes(d *daemon) bool {
 	}
 	to, passes := d.k.PassesTo(c.conn.Ends())
 	isMisled := passes && c.h.w.net.HostOf(to) != c.server.Name && since == c.h.w.Now()
-	return isMisled && since-c.lostAt[d] < rulesStay || slices.Contains(d.k.Sockets(), c.conn.Ends())
+	isRecent := since-c.lostAt[d] < rulesStay || since-c.movedAt < newsTime
+	return isMisled && isRecent || slices.Contains(d.k.Sockets(), c.conn.Ends())
 }
 
 // isPromised reports whether S13 demands that the connection works now.

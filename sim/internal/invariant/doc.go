@@ -70,6 +70,7 @@
 //     no faults. One case is exempt: the client has used its port again, and the VIP returns to a director
 //     that still has the earlier connection's socket, or that has lost the VIP in the last 3.6 s and still
 //     has the rule for it.
+//     So is a move to a backup within 2 s after the client has first used the port with another director.
 //     Nor does S13 protect a connection whose server loses the VIP within 50 ms of its own upgrade.
 //   - L1: Each VIP configured on a reachable director has exactly one owner, and the clients' ARP and ND
 //     entries point to that owner. No director holds a VIP that is not in its configuration. If a majority
