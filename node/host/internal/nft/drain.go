@@ -71,6 +71,16 @@ func ForwardsTo(vip netip.Addr) (macs []stranded.MAC, exists bool) {
 	return macs, len(sets) > 0
 }
 
+// HasExpired reports whether a VIP has a table whose deadline has passed. Its rules have noted no SYN since then.
+func HasExpired(vip netip.Addr) bool {
+	c, err := nftables.New()
+	if err != nil {
+		return false
+	}
+	elements, err := c.GetSetElements(&nftables.Set{Table: tableFor(vip, forwardFamily(vip)), Name: "vip"})
+	return err == nil && len(elements) == 0
+}
+
 // Unforward performs stranded.Unforward.
 func Unforward(vip netip.Addr) error { return removeTable(tableFor(vip, forwardFamily(vip))) }
 

@@ -85,6 +85,9 @@ func (r *Releaser) adopt(found stranded.Inspection) stranded.Inspection {
 	kept := keptaddr.List()
 	for a, ready := range found {
 		ready.KeptFor = kept[a] - stranded.KeepMargin
+		if nft.HasExpired(a) {
+			_ = nft.Unforward(a) // otherwise the machine removes it, once it hears the others
+		}
 		ready.ForwardsTo, _ = nft.ForwardsTo(a)
 		found[a] = ready
 	}
