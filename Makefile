@@ -14,7 +14,7 @@ PACKAGING  = SOURCE_DATE_EPOCH=$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 
 # installed; where that is not allowed the tests that need it are skipped by name.
 PEERS     := keepalived frr bird2 ipvsadm nftables tshark tcpdump user-mode-linux kmod mount util-linux iproute2 iputils-ping arping \
              bind9-dnsutils iptables nginx exim4-daemon-light nsd socat redis-server etcd-server postgresql prometheus chromium snmpd snmp snmptrapd \
-             patroni python3-etcd prometheus-alertmanager haproxy conntrackd conntrack \
+             patroni python3-etcd prometheus-alertmanager haproxy wrk conntrackd conntrack \
              systemd dbus firewalld ufw apparmor rpm podman runc gcc libc6-dev openssl qemu-system-x86 cpio xz-utils \
              ansible-core python3-apt jq patch curl apt-utils debootstrap dnf createrepo-c needrestart
 TIMEOUT   ?= 40m
