@@ -60,6 +60,7 @@ func BenchmarkPacketCost(b *testing.B) {
 	b.Run("steady", steadyPacketCost)
 	b.Run("bursts", burstPacketCost)
 	b.Run("release", releasePacketCost)
+	b.Run("drain", drainPacketCost)
 }
 
 // By then, the rules that follow a takeover have gone, and a new listener has been noticed.
