@@ -139,6 +139,8 @@ func (s drainingSite) quickAnswer() string {
 		return err.Error()
 	}
 	defer func() { _ = conn.Close() }()
+	// Without the keyword, a move can leave this very connection without an answer.
+	defer time.AfterFunc(200*time.Millisecond, func() { _ = conn.Close() }).Stop()
 	return answerOn(conn)
 }
 
