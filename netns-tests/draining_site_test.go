@@ -89,8 +89,8 @@ func (s drainingSite) tidy() {
 	}
 }
 
-// onlyAnswer makes all hosts resolve their neighbours again, and checks that no director but the owner uses a VIP
-// for that. meanwhile makes the others send.
+// onlyAnswer makes all hosts resolve their neighbours again, and checks that no director but the owner uses
+// a VIP for that. meanwhile makes the others send.
 func (s drainingSite) onlyAnswer(owner string, meanwhile func()) {
 	s.Helper()
 	count := "table netdev count { chain in { type filter hook ingress device eth0 priority 0; %s }; }"

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Every kind of planned move keeps the old connections and the short ones that are under way. Both VIPs have clients
-// behind a stateful router and on the segment, on a plain port and on two published ones.
+// Every kind of planned move keeps the old connections and the short ones that are under way. Both VIPs
+// have clients behind a stateful router and on the segment, on a plain port and on two published ones.
 func TestDrainKeepsConnections(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]waitingConf{
@@ -121,8 +121,8 @@ func TestLongDrain(t *testing.T) {
 	stop()
 }
 
-// A push and a failback after a reboot are planned moves too. So is each move among three directors, two of which then
-// finish at the same time. The VIPs have leases.
+// A push and a failback after a reboot are planned moves too. So is each move among three directors, two of
+// which then finish at the same time. The VIPs have leases.
 func TestDrainAmongThree(t *testing.T) {
 	s := newDrainingSite(t, waitingConf{cluster: drainFor(120) + " takeover quorum\n"})
 	s.addThird()
@@ -222,7 +222,8 @@ func TestDrainOutlastsRestarts(t *testing.T) {
 	s.run("d2", "{ echo flush ruleset; nft list ruleset; } | nft -f -")
 	s.eventually(5*time.Second, "d2 has its rules", func() string { return s.lacksPassed("d2", len(old)) })
 	lasts("loading the saved rules")
-	time.Sleep(knownAfter) // the kernel resets a client that sends while the rules are missing, even a delayed ACK
+	// The kernel resets a client that sends while the rules are missing, even a delayed ACK.
+	time.Sleep(knownAfter)
 	s.run("d2", "nft flush ruleset")
 	s.eventually(5*time.Second, "d2 has its rules again", func() string { return s.lacksPassed("d2", len(old)) })
 	lasts("a flush")
@@ -315,7 +316,8 @@ func TestDrainEnds(t *testing.T) {
 	})
 }
 
-// securePort makes the switch drop the IP packets of a director that have neither its address nor a VIP as their source.
+// securePort makes the switch drop the IP packets of a director that have neither its address nor a VIP as
+// their source.
 func (s drainingSite) securePort(d string) {
 	s.onSwitch(fmt.Sprintf(`nft 'table bridge secure { chain forward { type filter hook forward priority 0;
 		ether saddr %[1]s meta l4proto tcp ip saddr != { %[2]s, %[3]v } drop;
@@ -365,8 +367,8 @@ func TestDrainIsSafeWhenItFails(t *testing.T) {
 	})
 }
 
-// New clients never depend on the former owner: not with the ports of a listed connection, and not on a switch that
-// floods the frames for a virtual MAC address.
+// New clients never depend on the former owner: not with the ports of a listed connection, and not on a
+// switch that floods the frames for a virtual MAC address.
 func TestDrainSparesNewClients(t *testing.T) {
 	s := newDrainingSite(t, waitingConf{cluster: drainFor(120), instance: " use_vmac\n"})
 	s.begin()

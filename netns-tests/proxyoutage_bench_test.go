@@ -75,7 +75,8 @@ func BenchmarkProxyOutage(b *testing.B) {
 				b.ReportMetric(slices.Min(list).Seconds(), fault+"-least-s")
 				b.ReportMetric(slices.Max(list).Seconds(), fault+"-most-s")
 			}
-			report("killed", s.outages(func(d string) { s.web.signal(killSignal, s.web.nginx(d, "")...) }, s.web.startNginx))
+			report("killed", s.outages(func(d string) { s.web.signal(killSignal, s.web.nginx(d, "")...) },
+				s.web.startNginx))
 			report("power", s.outages(s.cutPower, func(d string) {
 				s.powerOff(d)
 				s.boot(d)

@@ -19,7 +19,8 @@ const (
 	bridgeFor = 3 * time.Second
 )
 
-// detailOf returns the election's facts about the instance of a VIP with drain_connections, or the zero value.
+// detailOf returns the election's facts about the instance of a VIP with drain_connections, or the zero
+// value.
 func (d *daemon) detailOf(vip netip.Addr) node.Detail {
 	if e, isOurs := d.proc.m.(*node.Elector); isOurs && d.disk != nil && d.drainTime(vip) > 0 {
 		for _, detail := range e.Details() {

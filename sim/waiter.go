@@ -10,7 +10,8 @@ import (
 )
 
 // waiter is a client's connection to a VIP with release_clients. It sends nothing, and reconnects after an error. It
-// also has the facts for invariants S11 and L4. With drain_connections, a client has several, each with a usage.
+// also has the facts for invariants S11 and L4. With drain_connections, a client has several, each with a
+// usage.
 type waiter struct {
 	h    *Host
 	vip  netip.Addr
@@ -57,7 +58,8 @@ func (c *waiter) tick() {
 		return
 	}
 	c.server, c.succeeded = nil, false
-	d := kernel.Dialer{Remote: netip.AddrPortFrom(c.vip, kernel.LocalPort), Timeout: Patience, Stream: c, Done: c.ended}
+	d := kernel.Dialer{Remote: netip.AddrPortFrom(c.vip, kernel.LocalPort), Timeout: Patience, Stream: c,
+		Done: c.ended}
 	c.begin(&d)
 	c.conn = c.h.k.Dial(d)
 }

@@ -27,8 +27,8 @@ const (
 	lifetimeSlack = 1500 * time.Millisecond
 )
 
-// drainWitness has the facts about a client's way to a VIP with drain_connections. Like those of witness, they never
-// come from a stranded.Machine.
+// drainWitness has the facts about a client's way to a VIP with drain_connections. Like those of witness,
+// they never come from a stranded.Machine.
 type drainWitness struct {
 	calmAt  time.Duration             // when the last fault no longer counts
 	lostAt  map[*daemon]time.Duration // when each director last had the VIP
@@ -42,7 +42,8 @@ type drainWitness struct {
 // connFacts are those about the present connection.
 type connFacts struct {
 	answeredAt time.Duration
-	// protected says that the server was the only owner at some time without faults, and none has occurred since.
+	// protected says that the server was the only owner at some time without faults, and none has occurred
+	// since.
 	protected bool
 	// deadline is when the server must give up the connection. It is 0 while the server has the VIP.
 	deadline time.Duration
@@ -91,8 +92,8 @@ func (c *waiter) failsPathTest(d *daemon) bool {
 	})
 }
 
-// observeFaults counts the moment at which a director stops as a fault, but neither its absence nor its start.
-// An upgrade is no fault either. A second without an owner is one.
+// observeFaults counts the moment at which a director stops as a fault, but neither its absence nor its
+// start. An upgrade is no fault either. A second without an owner is one.
 func (c *waiter) observeFaults() {
 	w := c.h.w
 	isHealing := func(o node.VIPOrder) bool { return o.Kind() == node.OverrideHealing }
@@ -157,7 +158,8 @@ func (c *waiter) observeDrain() {
 	c.observeFinisher()
 	if c.isBusy && c.isPromised() && now-c.answeredAt > longestStall {
 		c.protected = false
-		c.h.w.check.HarmfulDrain("the %s connection of %s to %s hangs after a planned move", c.name, c.h.Name, s.Name)
+		c.h.w.check.HarmfulDrain("the %s connection of %s to %s hangs after a planned move", c.name, c.h.Name,
+			s.Name)
 	}
 	if c.isOverdue() && s.k.Keeps(c.vip) && !c.hasOutlived {
 		c.hasOutlived = true
@@ -165,9 +167,10 @@ func (c *waiter) observeDrain() {
 	}
 }
 
-// mistakes reports whether a director has got the VIP back, and cannot tell the connection from an earlier one with
-// the same ports. Either it still has the socket of that, or the rules of its last tenure, which has just ended.
-// Or it has been a backup, and the news that the port now leads to another director has not reached it.
+// mistakes reports whether a director has got the VIP back, and cannot tell the connection from an earlier
+// one with the same ports. Either it still has the socket of that, or the rules of its last tenure, which
+// has just ended. Or it has been a backup, and the news that the port now leads to another director has not
+// reached it.
 func (c *waiter) mistakes(d *daemon) bool {
 	since, holds := c.holders[d]
 	if !holds || d == c.server {
@@ -196,7 +199,8 @@ func (c *waiter) isFinishing() bool {
 	return c.deadline > 0 && !c.isOverdue() && c.server.k.Keeps(c.vip) && c.hasSocket()
 }
 
-// isFinishedVia reports whether a director's kernel passes the client's packets on to a server that takes them.
+// isFinishedVia reports whether a director's kernel passes the client's packets on to a server that takes
+// them.
 func (c *waiter) isFinishedVia(owner *daemon) bool {
 	to, passes := owner.k.PassesTo(c.conn.Ends())
 	if !passes || !c.isFinishing() || c.h.w.net.HostOf(to) != c.server.Name {
@@ -244,7 +248,8 @@ func (c *waiter) judgeBreak(r kernel.Result) {
 	w := c.h.w
 	switch {
 	case c.server != nil && c.isPromised():
-		w.check.HarmfulDrain("the %s connection of %s to %s has broken without a fault", c.name, c.h.Name, c.server.Name)
+		w.check.HarmfulDrain("the %s connection of %s to %s has broken without a fault", c.name, c.h.Name,
+			c.server.Name)
 	case !c.conn.Connected() && w.Now()-c.conn.Timeout >= c.calmAt:
 		w.check.HarmfulDrain("%s cannot connect to %v without a fault: %s", c.h.Name, c.vip, r.Detail)
 	}

@@ -9,8 +9,8 @@ import (
 	"quorate/sim/wire"
 )
 
-// drains writes planned moves of a VIP with drain_connections, and in half of the scenarios faults among them.
-// Invariants S11, S13 and L4 judge what happens to the connections of the client c1.
+// drains writes planned moves of a VIP with drain_connections, and in half of the scenarios faults among
+// them. Invariants S11, S13 and L4 judge what happens to the connections of the client c1.
 type drains struct {
 	returns
 	seconds    int  // of drain_connections
@@ -110,7 +110,8 @@ func (g *drains) fault(n string) {
 		{"stop %s", "start %s"}, {"pause %s", "resume %s"}, {"nic %s down", "nic %s up"},
 		{"script %s service exit=1", "script %s service exit=0"}, {"kill-worker %s checker 3s", ""},
 		{"kill-worker %s checker 40s", ""}, {"split {%s}/{*}", ""}, {"split {%s c1}/{*}", ""},
-		{"cut %s>* *>%[1]s proto=raft", ""}, {"cut %s>* *>%[1]s proto=vrrp", ""}, {"cut %s>" + other + " proto=tcp", ""},
+		{"cut %s>* *>%[1]s proto=raft", ""}, {"cut %s>* *>%[1]s proto=vrrp", ""},
+		{"cut %s>" + other + " proto=tcp", ""},
 		{"loss *>%s 1/5", ""}}
 	kind := kinds[g.below(len(kinds))]
 	if g.below(3) == 0 {

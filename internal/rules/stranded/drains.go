@@ -29,7 +29,8 @@ func (m *Machine) reportDrains() {
 	var open reports
 	for _, r := range m.drains {
 		d := m.drainOf(r.instance)
-		isCounted := !slices.ContainsFunc(m.vips, func(v *vip) bool { return v.Instance == r.instance && m.scanning(v) })
+		isCounted := !slices.ContainsFunc(m.vips,
+			func(v *vip) bool { return v.Instance == r.instance && m.scanning(v) })
 		switch {
 		case d.Phase == Finishing:
 			if !r.begun && isCounted && d.Connections > 0 {
@@ -118,7 +119,8 @@ func (p Progress) Entry() node.Entry {
 			connections(p.Connections), p.For.Round(time.Second))
 		return e
 	}
-	e.Event, e.Detail = node.EventClientsDrained, p.Cause.Explain("this director", cmp.Or(p.Node, "the new owner"))
+	e.Event = node.EventClientsDrained
+	e.Detail = p.Cause.Explain("this director", cmp.Or(p.Node, "the new owner"))
 	switch {
 	case p.Cause == Finished:
 	case p.Cause == Returned:

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// With drain_connections, a healthy owner that loses a VIP keeps it as a silent local address, and finishes its
-// connections. Its notice says for how long. The new owner passes their packets on (forward.go), and releases no client
-// of that list meanwhile. The former owner alone decides when this ends.
+// With drain_connections, a healthy owner that loses a VIP keeps it as a silent local address, and finishes
+// its connections. Its notice says for how long. The new owner passes their packets on (forward.go), and
+// releases no client of that list meanwhile. The former owner alone decides when this ends.
 
 const (
 	// successorWait is how long a former owner waits to hear of a member with the VIP. It is longer than an
@@ -19,8 +19,8 @@ const (
 	KeepMargin = 5 * time.Second
 )
 
-// Keep makes a VIP local without answering for it on the wire. It is repeated at each beat. NotKeeping answers
-// if it fails.
+// Keep makes a VIP local without answering for it on the wire. It is repeated at each beat. NotKeeping
+// answers if it fails.
 type Keep struct {
 	VIP VIP
 	For time.Duration
@@ -64,8 +64,9 @@ type finish struct {
 
 func (f *finish) isFinishing() bool { return f.keepsUntil > 0 }
 
-// followStanding begins a drain when a VIP's instance is no longer MASTER, and ends it when it is again. The kept
-// address stays until the real one is back, because a host that forwards would route the packets in between.
+// followStanding begins a drain when a VIP's instance is no longer MASTER, and ends it when it is again.
+// The kept address stays until the real one is back, because a host that forwards would route the packets
+// in between.
 func (m *Machine) followStanding(v *vip, standing Standing, present bool) {
 	hasLeft := v.standing.isMaster() && !standing.isMaster()
 	switch {

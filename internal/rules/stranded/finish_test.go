@@ -133,6 +133,7 @@ func TestSiteLimitsDrainedVIPs(t *testing.T) {
 		config.Options{})
 	s := SiteOf(c)
 	if len(s.VIPs) != MaxDrained+3 || len(s.Drained()) != MaxDrained || s.Undrained != 3 {
-		t.Errorf("%d VIPs are released, %d drained and %d not: %v", len(s.VIPs), len(s.Drained()), s.Undrained, found)
+		t.Errorf("%d VIPs are released, %d drained and %d not: %v", len(s.VIPs), len(s.Drained()),
+			s.Undrained, found)
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 // Every director has the rules for those that finish, so that they are in place whenever it gets the VIP.
 //
-// The owner's kernel passes a packet on only if a finishing director has listed its connection. Three rules keep
-// new clients and the network safe, whatever the lists say:
+// The owner's kernel passes a packet on only if a finishing director has listed its connection. Three rules
+// keep new clients and the network safe, whatever the lists say:
 //
 //   - A connection whose SYN this host has seen stays here. The kernel notes each SYN.
 //   - A connection that this host had before that is never listed. So the lists wait for a scan.
@@ -100,7 +100,8 @@ const (
 	abandoned // its rules have been removed since
 )
 
-// passage is a finishing director. Its connections are never taken out, so that their last packets arrive too.
+// passage is a finishing director. Its connections are never taken out, so that their last packets arrive
+// too.
 type passage struct {
 	mac     MAC
 	addr    netip.Addr
@@ -158,8 +159,8 @@ func (m *Machine) isFinisher(c *listCopy, e *entry, v *vip) bool {
 	return e.keepsUntil > m.now && len(e.Port) == len(MAC{}) && isLatest && !isDead
 }
 
-// isFinishedElsewhere reports whether a finishing director lists a connection. Any other list that has it is older:
-// the client has connected again from the same port.
+// isFinishedElsewhere reports whether a finishing director lists a connection. Any other list that has it
+// is older: the client has connected again from the same port.
 func (m *Machine) isFinishedElsewhere(conn Conn, v *vip) bool {
 	for c, e := range m.entriesOf(v) {
 		if m.isFinisher(c, e, v) && m.verdictOn(c, e, v) == spare && c.book.has(c.life, conn) {
@@ -283,8 +284,8 @@ func (p *passage) untold(v *vip) (conns []Conn) {
 // MaxPassed is the number of connections that are passed on to one director in one drain.
 const MaxPassed = 2 * MaxConns
 
-// forwarded starts again if the rules have gone, as they do with "nft flush ruleset". It gives up if the kernel
-// refuses them, which ends the other directors' drains.
+// forwarded starts again if the rules have gone, as they do with "nft flush ruleset". It gives up if the
+// kernel refuses them, which ends the other directors' drains.
 func (m *Machine) forwarded(ev Forwarded) {
 	v := m.byAddr[ev.VIP]
 	if v == nil {

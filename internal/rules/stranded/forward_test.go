@@ -80,7 +80,8 @@ func TestRefusalIsForgotten(t *testing.T) {
 	b.drained(conns)
 }
 
-// A member's notice can neither put its own text into the status, nor cause a rule without a MAC address or an end.
+// A member's notice can neither put its own text into the status, nor cause a rule without a MAC address or
+// an end.
 func TestHostileDrainNotices(t *testing.T) {
 	const port = `"port":"AgAAAAAB",`
 	for fields, want := range map[string]struct {

@@ -24,7 +24,8 @@ const (
 	// aloneLimit is how long a director that reaches no client at all goes on asking.
 	aloneLimit = time.Hour
 	// spareFor is how long a silent primary without the VIP keeps its clients while its host may be up, and a
-	// finishing director whose host cannot be asked. That is longer than a restart or an upgrade of its clusterd takes.
+	// finishing director whose host cannot be asked. That is longer than a restart or an upgrade of its
+	// clusterd takes.
 	spareFor = 30 * time.Second
 )
 

@@ -65,8 +65,8 @@ type vip struct {
 func (v *vip) held() bool { return v.standing.isMaster() && v.present }
 
 // role is away only if the instance is known to be neither MASTER nor BACKUP. The standing and the address arrive
-// separately, so the address may already have left a MASTER. With drain_connections that one still holds the VIP,
-// because the successor would release its clients before it has begun to finish them.
+// separately, so the address may already have left a MASTER. With drain_connections that one still holds
+// the VIP, because the successor would release its clients before it has begun to finish them.
 func (v *vip) role() role {
 	switch {
 	case v.unrivalled:

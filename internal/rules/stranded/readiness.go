@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// A switch or a hypervisor may drop a frame whose source address is a client's. So an owner tests the path from each
-// other director before it relies on it: its notice says that it listens, and the others send such a frame. One
-// VIP stands for all of its interface and address family.
+// A switch or a hypervisor may drop a frame whose source address is a client's. So an owner tests the path
+// from each other director before it relies on it: its notice says that it listens, and the others send
+// such a frame. One VIP stands for all of its interface and address family.
 
 const (
 	// inspectEvery is the interval of looking at this host's interfaces and settings.
@@ -153,7 +153,8 @@ func (m *Machine) retest(v *vip) {
 	}
 }
 
-// advanceTests ends a round when all have answered or the time is up, and begins the next one when a path is due.
+// advanceTests ends a round when all have answered or the time is up, and begins the next one when a path
+// is due.
 func (m *Machine) advanceTests() {
 	isOpen := func(c *listCopy) bool {
 		return slices.ContainsFunc(c.paths, func(p *testedPath) bool { return p.asked })

@@ -3,8 +3,8 @@ package stranded
 import "slices"
 
 // A backup does not see the SYNs that the owner gets. If a client connects again from the port of a finished
-// connection, the backup's rules would pass the new one to the wrong director once the VIP arrives. So the backup
-// compares them with the owner's list.
+// connection, the backup's rules would pass the new one to the wrong director once the VIP arrives. So the
+// backup compares them with the owner's list.
 
 // ownerOf returns the copy of the director that is heard with a VIP that this host lacks, or nil.
 func (m *Machine) ownerOf(v *vip) *listCopy {

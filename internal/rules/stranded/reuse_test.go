@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// d2 is a backup. A client of the finishing d1 ends its connection, and connects to the owner from the same port.
+// d2 is a backup. A client of the finishing d1 ends its connection, and connects to the owner from the same
+// port.
 func TestBackupDropsReusedPort(t *testing.T) {
 	b, conns := newDrainBench(t, nil)
 	var owned book
@@ -36,8 +37,9 @@ func TestAdoptedRulesGetNoNewDeadline(t *testing.T) {
 	}
 }
 
-// A third director still lists a connection that has ended, and its client has connected to d1 from the same port.
-// d1 has accepted that just before the move, so its list has it a moment later than the other one.
+// A third director still lists a connection that has ended, and its client has connected to d1 from the
+// same port. d1 has accepted that just before the move, so its list has it a moment later than the other
+// one.
 func TestOldListSparesFinishedConnection(t *testing.T) {
 	b, conns := newDrainBench(t, nil)
 	reused, lost := testConn(vip4, 7), testConn(vip4, 8)

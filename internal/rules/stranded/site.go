@@ -39,8 +39,8 @@ type VIP struct {
 	balanced  []uint16 // the TCP ports of LVS; 0 stands for all
 }
 
-// SiteOf returns the VIPs of the instances with release_clients, which drain_connections implies. A link-local VIP is
-// left out, because its clients' addresses do not say which link they are on.
+// SiteOf returns the VIPs of the instances with release_clients, which drain_connections implies. A
+// link-local VIP is left out, because its clients' addresses do not say which link they are on.
 func SiteOf(c *config.Config) (s Site) {
 	if len(c.Cluster.ReleaseClients)+len(c.Cluster.DrainConnections) == 0 && len(c.Primaries()) == 0 {
 		return s

@@ -32,7 +32,8 @@ func features(f *doctor.Facts, c *config.Config) {
 			f.Features["notrack"] = err == nil
 		}
 	}
-	if slices.ContainsFunc(c.Instances, func(i *config.Instance) bool { return c.Cluster.DrainTime(i.Name) > 0 }) {
+	if slices.ContainsFunc(c.Instances,
+		func(i *config.Instance) bool { return c.Cluster.DrainTime(i.Name) > 0 }) {
 		if err := nft.ProbeForward(); err == nil || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
 			f.Features["dup_netdev"] = err == nil
 		}

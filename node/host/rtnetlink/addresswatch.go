@@ -90,8 +90,8 @@ func follow[T any](ctx context.Context, subscribe func(changed chan T, done chan
 	}
 }
 
-// Networks are the interfaces of this host, each with the networks of its addresses. It leaves out the VIPs that
-// are only kept for their old connections.
+// Networks are the interfaces of this host, each with the networks of its addresses. It leaves out the VIPs
+// that are only kept for their old connections.
 func Networks() (map[string][]netip.Prefix, error) {
 	ifs, err := net.Interfaces()
 	if err != nil {

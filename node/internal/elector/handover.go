@@ -8,17 +8,19 @@ import (
 	"quorate/vrrp"
 )
 
-// With drain_connections, a former owner finishes its connections after a planned move. The checker worker does that.
-// This file gives it the election's facts, and keeps the new owner from resetting those connections meanwhile.
+// With drain_connections, a former owner finishes its connections after a planned move. The checker worker
+// does that. This file gives it the election's facts, and keeps the new owner from resetting those
+// connections meanwhile.
 
-// finisherWait is how long a new owner may need to learn the former owner's connections. It covers a director that
-// has just booted, and a list of 200,000.
+// finisherWait is how long a new owner may need to learn the former owner's connections. It covers a
+// director that has just booted, and a list of 200,000.
 const finisherWait = 4 * time.Second
 
-// isRelieved implements Detail.Relieved. A finding about the host counts only if no operator has asked for the
-// move, because all directors may share it.
+// isRelieved implements Detail.Relieved. A finding about the host counts only if no operator has asked for
+// the move, because all directors may share it.
 func (i *instance) isRelieved(e *Elector, t vrrp.Transition) bool {
-	planned := []vrrp.Reason{vrrp.ReasonOrder, vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress, vrrp.ReasonGroup}
+	planned := []vrrp.Reason{vrrp.ReasonOrder, vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress,
+		vrrp.ReasonGroup}
 	if t.From != vrrp.Master || t.To != vrrp.Backup || !slices.Contains(planned, t.Reason) {
 		return false
 	}

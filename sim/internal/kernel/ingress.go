@@ -109,7 +109,8 @@ func (v View) ForwardsTo(vip netip.Addr) (macs []stranded.MAC) {
 	return macs
 }
 
-// PassesTo returns the director that gets a client's segments of an established connection, if it is not this one.
+// PassesTo returns the director that gets a client's segments of an established connection, if it is not
+// this one.
 func (v View) PassesTo(s Socket) (to wire.MAC, passes bool) {
 	t := v.k.drainTable(s.Local.Addr())
 	if t == nil || v.Mono() >= t.until || t.accepted[s] {
@@ -123,7 +124,8 @@ func (v View) PassesTo(s Socket) (to wire.MAC, passes bool) {
 	return to, false
 }
 
-// ingress runs before the firewall, and before the capture of answers. It reports whether it has passed a frame on.
+// ingress runs before the firewall, and before the capture of answers. It reports whether it has passed a
+// frame on.
 func (k *Kernel) ingress(n *NIC, f *wire.Frame) bool {
 	t := k.drainTable(f.IP.Dst)
 	if t == nil || t.nic != n || k.Mono() >= t.until || f.IP.Protocol != wire.ProtoTCP {
@@ -161,7 +163,8 @@ func (k *Kernel) SendTest(n *NIC, to wire.MAC, vip netip.Addr) {
 	const discardPort = 9
 	var segment []byte
 	if vip.Is4() {
-		segment = wire.Segment(TestSource(vip), vip, wire.TCP{Src: discardPort, Dst: discardPort, Flags: wire.RST}, nil)
+		segment = wire.Segment(TestSource(vip), vip, wire.TCP{Src: discardPort, Dst: discardPort,
+			Flags: wire.RST}, nil)
 	}
 	k.SendIP(n, to, wire.IP{TTL: 64, Protocol: wire.ProtoTCP, Src: TestSource(vip), Dst: vip}, segment)
 }

@@ -10,8 +10,8 @@ import (
 // LocalPort is that of a service on the directors themselves, such as a database. It remembers its connections, and
 // sends only to answer a request or a FIN.
 //
-// All segments of a client have the same sequence number, which follows from Dialer.ISN. That tells two connections
-// with the same ports apart.
+// All segments of a client have the same sequence number, which follows from Dialer.ISN. That tells two
+// connections with the same ports apart.
 const LocalPort = 5432
 
 // Socket is a connection of that service.
@@ -60,8 +60,8 @@ func (k *Kernel) reply(s Socket, flags uint8, data []byte) {
 
 // inputLocal reports whether the service has taken a segment. The kernel resets any other.
 //
-// A socket that is left from an earlier connection with the same ports ends at once. Linux needs a challenge ACK
-// for that, or the help of release_clients.
+// A socket that is left from an earlier connection with the same ports ends at once. Linux needs a
+// challenge ACK for that, or the help of release_clients.
 func (k *Kernel) inputLocal(to, from netip.AddrPort, t wire.TCP, data []byte) bool {
 	s := Socket{to, from}
 	switch known := slices.Contains(k.local.accepted, s); {
@@ -101,8 +101,8 @@ func (c *Conn) Ends() Socket { return Socket{c.Remote, c.local} }
 // Seq is the sequence number of the segments after the SYN.
 func (c *Conn) Seq() uint32 { return c.ISN + 1 }
 
-// isStale reports whether a segment belongs to an earlier connection with the same ports. A reset by the kernel
-// acknowledges one more than it has received. Segments without numbers, such as tickles, fit every
+// isStale reports whether a segment belongs to an earlier connection with the same ports. A reset by the
+// kernel acknowledges one more than it has received. Segments without numbers, such as tickles, fit every
 // established connection. RFC 9293 3.10.7.3 demands the right number during the handshake.
 func (c *Conn) isStale(t wire.TCP) bool {
 	fits := t.Ack == c.Seq() || c.connected && (t.Ack <= 1 || t.Ack == c.Seq()+1)

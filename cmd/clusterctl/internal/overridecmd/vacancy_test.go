@@ -10,6 +10,7 @@ import (
 	"quorate/config"
 	"quorate/internal/rules/fitness"
 	"quorate/node"
+	"quorate/node/directors"
 )
 
 // pairStatus returns the status of d1 and d2, of which one is the owner. edit changes their reports.
@@ -88,5 +89,17 @@ func TestVacancy(t *testing.T) {
 		if early := v.loweredSuccessor(own); (early != "") != strings.Contains(c.unsafe, "instead of") {
 			t.Errorf("%s: the adverts alone give %q", c.name, early)
 		}
+	}
+}
+
+// Among backups of equal priority, the forecast may name another one than the fastest.
+func TestDrainNamesActualSuccessor(t *testing.T) {
+	v := vacancy{name: "d1", before: pairStatus(t, "d1", func(_, _ *health.Report) {}),
+		answer: api.MoveAnswer{Moves: []directors.Move{{Instance: "VI_1", From: "d1", To: "d3"}}}}
+	v.look(pairStatus(t, "d2", func(d1, _ *health.Report) {
+		d1.Status.Instances[0].Order = &node.VIPOrder{Node: "d1"}
+	}))
+	if got := v.answer.Moves[0].To; got != "d2" {
+		t.Errorf("the move names %s, but d2 has the VIP", got)
 	}
 }

@@ -1,5 +1,5 @@
 // Package keptaddr keeps a VIP on lo while a former owner finishes its connections.
 //
-// The address has a lifetime, so the kernel removes it even if clusterd is dead. The lifetime also tells a restarted
-// worker the deadline, and distinguishes the address from the permanent one of a real server.
+// The address has a lifetime, so the kernel removes it even if clusterd is dead. The lifetime also tells a
+// restarted worker the deadline, and distinguishes the address from the permanent one of a real server.
 package keptaddr

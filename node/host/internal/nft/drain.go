@@ -17,8 +17,9 @@ import (
 	"quorate/internal/rules/stranded"
 )
 
-// While other directors finish the connections of a VIP, its owner has a netdev table for that VIP. The table sees the
-// frames before the firewall and connection tracking do, and sends some out again with another destination.
+// While other directors finish the connections of a VIP, its owner has a netdev table for that VIP. The
+// table sees the frames before the firewall and connection tracking do, and sends some out again with
+// another destination.
 //
 //	vip        has the VIP until the deadline. Without it no rule matches, so a table that a dead daemon has
 //	           left, or that was saved and loaded, does nothing after that time.
@@ -29,14 +30,15 @@ import (
 const (
 	drainPrefix, passagePrefix = "quorate-drain", "to_"
 	acceptedSize               = 1 << 17
-	// passageBatch keeps a transaction within the socket buffer of a host without CAP_NET_ADMIN in the first user
-	// namespace.
+	// passageBatch keeps a transaction within the socket buffer of a host without CAP_NET_ADMIN in the first
+	// user namespace.
 	passageBatch = 4 * elementBatch
 )
 
 // tableFor returns the table of a VIP. nft cannot load a name with a colon.
 func tableFor(vip netip.Addr, f nftables.TableFamily) *nftables.Table {
-	return &nftables.Table{Name: OwnName(drainPrefix) + "." + strings.ReplaceAll(vip.String(), ":", "_"), Family: f}
+	return &nftables.Table{Name: OwnName(drainPrefix) + "." + strings.ReplaceAll(vip.String(), ":", "_"),
+		Family: f}
 }
 
 // DrainedVIPs returns the VIPs for which this daemon has a table of Forward or of Deafen.
@@ -71,7 +73,8 @@ func ForwardsTo(vip netip.Addr) (macs []stranded.MAC, exists bool) {
 	return macs, len(sets) > 0
 }
 
-// HasExpired reports whether a VIP has a table whose deadline has passed. Its rules have noted no SYN since then.
+// HasExpired reports whether a VIP has a table whose deadline has passed. Its rules have noted no SYN since
+// then.
 func HasExpired(vip netip.Addr) bool {
 	c, err := nftables.New()
 	if err != nil {
@@ -109,7 +112,8 @@ func Forward(a stranded.Forward, index int) error {
 	return d.err
 }
 
-// ProbeForward returns the error that Forward would have on this kernel. Like ProbeUntrack, it changes nothing.
+// ProbeForward returns the error that Forward would have on this kernel. Like ProbeUntrack, it changes
+// nothing.
 func ProbeForward() error { return probeForward(forwardFamily(netip.IPv4Unspecified())) }
 
 func probeForward(f nftables.TableFamily) error {
@@ -154,7 +158,8 @@ func (d *drainTable) flush() {
 }
 
 func (d *drainTable) passage(mac stranded.MAC) *nftables.Set {
-	return &nftables.Set{Table: d.t, Name: passagePrefix + hex.EncodeToString(mac[:]), KeyType: d.connectionType()}
+	return &nftables.Set{Table: d.t, Name: passagePrefix + hex.EncodeToString(mac[:]),
+		KeyType: d.connectionType()}
 }
 
 func (d *drainTable) create(s *nftables.Set) *nftables.Set {
@@ -182,7 +187,8 @@ func (d *drainTable) add(mac stranded.MAC, conns []stranded.Conn) {
 
 func (d *drainTable) rule(parts ...terms) {
 	isFamily := equals(metaKey(expr.MetaKeyPROTOCOL), d.etherType...)
-	d.c.AddRule(&nftables.Rule{Table: d.t, Chain: d.ingress, Exprs: slices.Concat(isFamily, slices.Concat(parts...))})
+	d.c.AddRule(&nftables.Rule{Table: d.t, Chain: d.ingress, Exprs: slices.Concat(isFamily,
+		slices.Concat(parts...))})
 }
 
 func (d *drainTable) has(s *nftables.Set) terms {
@@ -204,14 +210,16 @@ func (d *drainTable) rewrite(index int, had []stranded.MAC, exists bool) {
 			Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(fencePriority)})
 	default:
 		d.c.AddChain(&nftables.Chain{Table: d.c.AddTable(d.t), Name: d.ingress.Name, Type: nftables.ChainTypeFilter,
-			Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityRef(fencePriority), Device: d.VIP.Link})
+			Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityRef(fencePriority),
+			Device: d.VIP.Link})
 	}
 	for _, mac := range had {
 		if !slices.ContainsFunc(d.To, func(p stranded.Passage) bool { return p.MAC == mac }) {
 			d.c.DelSet(d.passage(mac))
 		}
 	}
-	vip := d.create(&nftables.Set{Name: "vip", KeyType: d.address, HasTimeout: true, KeyByteOrder: binaryutil.BigEndian})
+	vip := d.create(&nftables.Set{Name: "vip", KeyType: d.address, HasTimeout: true,
+		KeyByteOrder: binaryutil.BigEndian})
 	d.c.FlushSet(vip)
 	d.err = errors.Join(d.err, d.c.SetAddElements(vip,
 		[]nftables.SetElement{{Key: d.VIP.Addr.AsSlice(), Timeout: d.For + stranded.KeepMargin}}))
@@ -242,9 +250,9 @@ func (d *drainTable) keepNewClients(vip *nftables.Set, passages []*nftables.Set)
 	d.rule(below(d.ttl, stranded.PassedTTL+1), accept())
 }
 
-// passOn copies "packet too big" to every director, because the kernels know best whose connection it concerns. It
-// then restores the destination, by which a virtual interface gets the packet. The library has no fwd, so a
-// TCP packet is copied and dropped.
+// passOn copies "packet too big" to every director, because the kernels know best whose connection it
+// concerns. It then restores the destination, by which a virtual interface gets the packet. The library has
+// no fwd, so a TCP packet is copied and dropped.
 func (d *drainTable) passOn(vip *nftables.Set, passages []*nftables.Set, index int) {
 	mark := slices.Concat(d.setTTL(stranded.PassedTTL), fromEthernet(), etherSource.set(d.From[:]...))
 	var toAll terms
@@ -260,10 +268,11 @@ func (d *drainTable) passOn(vip *nftables.Set, passages []*nftables.Set, index i
 	}
 }
 
-// Deafen drops the packets for an IPv6 VIP that are addressed to its virtual MAC address while another director has
-// the VIP. A switch delivers them here if it floods, and from this host's first advert on. A kept address or a
-// published port would then reset the other director's clients. The rule matches nothing while the virtual
-// interface has the VIP, so it is harmless if it stays. For IPv4, rp_filter has that effect.
+// Deafen drops the packets for an IPv6 VIP that are addressed to its virtual MAC address while another
+// director has the VIP. A switch delivers them here if it floods, and from this host's first advert on. A
+// kept address or a published port would then reset the other director's clients. The rule matches nothing
+// while the virtual interface has the VIP, so it is harmless if it stays. For IPv4, rp_filter has that
+// effect.
 func Deafen(vip netip.Addr, virtual stranded.MAC) error {
 	c, err := fenceTransaction()
 	if err != nil {

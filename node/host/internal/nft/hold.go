@@ -18,8 +18,8 @@ func holdTable() *nftables.Table {
 	return &nftables.Table{Name: OwnName("quorate-hold"), Family: nftables.TableFamilyINet}
 }
 
-// HoldResets drops the TCP resets that leave this host from some VIPs, each for its time. It replaces the VIPs of
-// earlier calls. The clients retransmit, until their packets can be passed on to the former owner.
+// HoldResets drops the TCP resets that leave this host from some VIPs, each for its time. It replaces the
+// VIPs of earlier calls. The clients retransmit, until their packets can be passed on to the former owner.
 func HoldResets(times map[netip.Addr]time.Duration) error {
 	c, err := fenceTransaction()
 	if err != nil {

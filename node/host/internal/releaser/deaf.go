@@ -9,7 +9,8 @@ import (
 	"quorate/node/host/internal/nft"
 )
 
-// virtualMACs has the virtual MAC address of each IPv6 VIP with drain_connections that has one. See nft.Deafen.
+// virtualMACs has the virtual MAC address of each IPv6 VIP with drain_connections that has one. See
+// nft.Deafen.
 type virtualMACs map[netip.Addr]stranded.MAC
 
 func virtualMACsOf(site stranded.Site, c *config.Config) virtualMACs {
@@ -25,8 +26,8 @@ func virtualMACsOf(site stranded.Site, c *config.Config) virtualMACs {
 	return macs
 }
 
-// deafen keeps the rule for each of those VIPs that is not on this host. An owner does without, because the rule
-// costs every packet.
+// deafen keeps the rule for each of those VIPs that is not on this host. An owner does without, because the
+// rule costs every packet.
 func (r *Releaser) deafen() {
 	for a, mac := range r.deaf {
 		if r.virtualMACs[a] != mac || r.links[a] != nil {

@@ -7,8 +7,8 @@ import (
 	"quorate/node/host/internal/nft"
 )
 
-// inOrder runs a change of nftables after the earlier ones, outside the machine's goroutine. Another program's
-// transaction can block it.
+// inOrder runs a change of nftables after the earlier ones, outside the machine's goroutine. Another
+// program's transaction can block it.
 func (r *Releaser) inOrder(change func()) {
 	before, done := r.lastChange, make(chan struct{})
 	r.lastChange = done

@@ -12,8 +12,8 @@ import (
 	"quorate/node/host/rtnetlink"
 )
 
-// kernelTest remembers that the kernel has accepted the rules of a drain. Until then it is asked again, because
-// an administrator may load the missing module.
+// kernelTest remembers that the kernel has accepted the rules of a drain. Until then it is asked again,
+// because an administrator may load the missing module.
 type kernelTest struct {
 	mu     sync.Mutex
 	passed bool

@@ -15,7 +15,8 @@ import (
 	"quorate/node/host/rtnetlink"
 )
 
-// keep performs stranded.Keep. It looks at the ARP settings each time, because another program may reset them.
+// keep performs stranded.Keep. It looks at the ARP settings each time, because another program may reset
+// them.
 func (r *Releaser) keep(a stranded.Keep) {
 	vip := a.VIP.Addr
 	networks, _ := rtnetlink.Networks() // the next beat looks again
@@ -39,8 +40,8 @@ func (r *Releaser) keep(a stranded.Keep) {
 	}
 }
 
-// silence repairs the settings of the VIP's own interface, for which the vrrp worker would need some seconds. The
-// caller looks at the result.
+// silence repairs the settings of the VIP's own interface, for which the vrrp worker would need some
+// seconds. The caller looks at the result.
 func silence(link string) {
 	_ = rtnetlink.Setting{Path: keptaddr.Sysctl(link, "arp_announce"), Value: "2"}.Set()
 	if !keptaddr.Ignores(link) {

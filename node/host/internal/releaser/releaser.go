@@ -85,9 +85,10 @@ func (w watched) current() stranded.Event {
 
 // Start returns a Releaser that runs until ctx ends.
 func Start(ctx context.Context, h Host) *Releaser {
-	r := &Releaser{host: h, ctx: ctx, machine: stranded.New(rand.Uint64()), unwatch: func() {}, unlisten: func() {},
-		deaf:  virtualMACs{},
-		inbox: make(chan stranded.Event, inboxSize), configured: make(chan settings, 1),
+	r := &Releaser{host: h, ctx: ctx, machine: stranded.New(rand.Uint64()), unwatch: func() {},
+		unlisten: func() {},
+		deaf:     virtualMACs{},
+		inbox:    make(chan stranded.Event, inboxSize), configured: make(chan settings, 1),
 		stopping: make(chan struct{}), ended: make(chan struct{}), remarks: remarks{set: h.Condition}}
 	go r.run()
 	return r

@@ -89,7 +89,8 @@ func (r *remarks) omitted(s stranded.Site) {
 func (r *remarks) unsilent(settings []string) {
 	text := ""
 	if len(settings) > 0 {
-		text = "drain_connections: this director cannot finish connections, because it would go on using the VIP in ARP"
+		text = "drain_connections: this director cannot finish connections, " +
+			"because it would go on using the VIP in ARP"
 	}
 	r.tell("ARP settings for drain_connections", text,
 		"run on that director, and add to /etc/sysctl.d: sysctl -w "+shellescape.QuoteCommand(settings))

@@ -19,8 +19,9 @@ import (
 	"quorate/node/host/internal/rawtcp"
 )
 
-// A test frame is a TCP reset for the VIP, which no host answers. Its source is an address for benchmarks (RFC 2544,
-// RFC 5180), so a filter treats it as it would a client's packet that another director passes on.
+// A test frame is a TCP reset for the VIP, which no host answers. Its source is an address for benchmarks
+// (RFC 2544, RFC 5180), so a filter treats it as it would a client's packet that another director passes
+// on.
 
 const discardPort = 9
 
@@ -60,7 +61,8 @@ func sendTest(a stranded.SendTest) {
 	_ = neigh.SendFrame(fd, link.Index, append(header, packet...), 0)
 }
 
-// routeTest sends an IPv4 packet to a next hop, and through this host's output chains, as its nftables rules would.
+// routeTest sends an IPv4 packet to a next hop, and through this host's output chains, as its nftables
+// rules would.
 func routeTest(packet []byte, link string, hop netip.Addr) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW)
 	if err != nil {
@@ -101,7 +103,8 @@ func captureTests(v stranded.VIP) (*os.File, error) {
 	if v.Addr.Is6() {
 		load.Off = offSource6End
 	}
-	filter := slices.Concat([]bpf.Instruction{load}, rawtcp.Require(bpf.JumpEqual, binary.BigEndian.Uint32(source[12:])),
+	filter := slices.Concat([]bpf.Instruction{load}, rawtcp.Require(bpf.JumpEqual,
+		binary.BigEndian.Uint32(source[12:])),
 		rawtcp.ForThisHost(), []bpf.Instruction{bpf.RetConstant{Val: testLength}})
 	err = errors.Join(frame.Attach(fd, filter),
 		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: frame.Htons(etherTypeOf(v.Addr)), Ifindex: link.Index}))

@@ -15,9 +15,9 @@ import (
 // bridgeFor is how long the checker worker has to take over a kept address.
 const bridgeFor = 3 * time.Second
 
-// bridge keeps a VIP on lo before a healthy owner removes it. Without either address, a host that forwards would
-// route the packets that still arrive, and might masquerade or reject them. The checker worker reports any failure,
-// because it does the same a moment later.
+// bridge keeps a VIP on lo before a healthy owner removes it. Without either address, a host that forwards
+// would route the packets that still arrive, and might masquerade or reject them. The checker worker
+// reports any failure, because it does the same a moment later.
 func (w *worker) bridge(a netip.Addr) {
 	vips := w.standings.site.VIPs
 	at := slices.IndexFunc(vips, func(v stranded.VIP) bool { return v.Addr == a && v.DrainTime > 0 })
@@ -65,8 +65,8 @@ func drainSysctls(c *config.Config, site stranded.Site) (list []rtnetlink.Settin
 	return list
 }
 
-// ignoreMode returns the arp_ignore that changes least: 3 ignores only addresses with scope host, such as a kept
-// one. If a VIP has that scope, the interface must answer for it.
+// ignoreMode returns the arp_ignore that changes least: 3 ignores only addresses with scope host, such as a
+// kept one. If a VIP has that scope, the interface must answer for it.
 func ignoreMode(c *config.Config) string {
 	for _, i := range c.Instances {
 		if slices.ContainsFunc(i.Addresses(), func(a config.Address) bool { return a.Scope == "host" }) {
