@@ -32,7 +32,7 @@
 //   - scripts/apidiff: exported Go names, in the files that build on this platform. It follows the
 //     alias of a moved type, and checks its fields, methods, comparability and interfaces.
 //   - TestScenariosOfReleases: every scenario file that a release shipped.
-//   - TestStateFixtures: state directories of all releases and of store schema versions 1 to 11. To
+//   - TestStateFixtures: state directories of all releases and of store schema versions 1 to 12. To
 //     add one, run scripts/state-fixtures and list the commit in the test.
 //   - TestStoredBackup, TestStoredContexts, TestStoredEtcd: data written by c5548a8c.
 //   - Package stored: each kind of file in a state directory, leases, variables, backups, the etcd layout.
