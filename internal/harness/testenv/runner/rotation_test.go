@@ -43,7 +43,7 @@ func TestRunFitsItsTime(t *testing.T) {
 			t.Errorf("a run with quarter %s takes up to %v: move tests to another quarter in %s", q, cost, rotationPath)
 		}
 	}
-	if _, _, err := readTurn(); err != nil {
+	if _, err := readTurn(); err != nil {
 		t.Error(err)
 	}
 }
@@ -184,8 +184,10 @@ func TestTurns(t *testing.T) {
 		sh("git reset -q --hard landed; scripts/turn landed; echo >>" + file + "; " + commit + "; scripts/turn landed")
 		expect("[core 1] [" + changes[file] + "]")
 	}
-	sh(fmt.Sprintf("for k in $(seq %d); do git commit -q --allow-empty -m more; done", maxSubmission))
+	sh(fmt.Sprintf("for k in $(seq %d); do git commit -q --allow-empty -m more; done", maxSubmission+1))
 	expect("[core 1 2 3 4] []")
+	sh("scripts/turn landed") // the printed remedy, in a submission that is only long
+	expect("[core 1] [netns-tests TestB]")
 	sh("git checkout -q --orphan other; " + commit)
 	expect("[core 1 2 3 4] []")
 }

@@ -13,11 +13,17 @@ import (
 	"time"
 )
 
-// turnPath has the quarter of this submission, and the commit that the submission builds on. make turn writes it.
+// turnPath has the turn of this submission. make turn writes it.
 const turnPath = "scripts/ci-turn"
 
+type turn struct {
+	quarter share
+	landed  string // the commit that the submission builds on
+	commits int    // how many the submission had when make turn ran
+}
+
 const (
-	// maxSubmission is the number of commits above which a turn is taken to be that of an earlier submission.
+	// maxSubmission is the number of commits after make turn above which a turn is taken for an earlier submission's.
 	maxSubmission = 80
 	// changedAllowance bounds the time of the tests that run only because they were changed.
 	changedAllowance = 240 * time.Second
@@ -28,25 +34,25 @@ func git(args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-func readTurn() (quarter share, landed string, err error) {
+func readTurn() (t turn, err error) {
 	text, err := os.ReadFile(turnPath)
 	if err != nil {
-		return "", "", err
+		return t, err
 	}
-	f := strings.Fields(string(text))
-	if len(f) != 2 || !slices.Contains(quarters, share(f[0])) {
-		return "", "", fmt.Errorf("%s: %q: want a quarter from 1 to 4 and a commit; restore the file from git", turnPath, text)
+	if _, err := fmt.Sscan(string(text), &t.quarter, &t.landed, &t.commits); err != nil || !slices.Contains(quarters, t.quarter) {
+		return t, fmt.Errorf("%s: %q: want a quarter from 1 to 4, a commit and a count; run make turn", turnPath, text)
 	}
-	return share(f[0]), f[1], nil
+	return t, nil
 }
 
 // selectTurn returns what CI runs for this submission, and says so on w.
 func selectTurn(w io.Writer, r rotation, pkgs []pkg) (selection, error) {
-	quarter, landed, err := readTurn()
+	t, err := readTurn()
 	if err != nil {
 		return selection{}, err
 	}
-	if why := staleTurn(landed); why != "" {
+	quarter, landed := t.quarter, t.landed
+	if why := t.stale(); why != "" {
 		fmt.Fprintf(w, "%s %s, so all quarters run. To begin a new turn: make turn LANDED=COMMIT\n", turnPath, why)
 		return selection{rotation: r, shares: slices.Concat([]share{core}, quarters)}, nil
 	}
@@ -66,14 +72,14 @@ func selectTurn(w io.Writer, r rotation, pkgs []pkg) (selection, error) {
 	return s, nil
 }
 
-// staleTurn says why a turn that builds on a commit is not this submission's, or returns "".
-func staleTurn(landed string) string {
-	if _, err := git("merge-base", "--is-ancestor", landed, "HEAD"); err != nil {
+// stale says why the turn is not this submission's, or returns "".
+func (t turn) stale() string {
+	if _, err := git("merge-base", "--is-ancestor", t.landed, "HEAD"); err != nil {
 		return "names a commit that is not in this history"
 	}
-	count, _ := git("rev-list", "--count", landed+"..HEAD")
-	if n, _ := strconv.Atoi(count); n > maxSubmission {
-		return fmt.Sprintf("is %d commits old", n)
+	count, _ := git("rev-list", "--count", t.landed+"..HEAD")
+	if n, _ := strconv.Atoi(count); n-t.commits > maxSubmission {
+		return fmt.Sprintf("is %d commits old", n-t.commits)
 	}
 	return ""
 }
