@@ -132,10 +132,10 @@ func explainSkip(obstacle stranded.Cause, owner, next string) string {
 
 // operate runs clusterctl VERB DIRECTOR on a host, and shows its output as it arrives.
 func (s *session) operate(ctx context.Context, host, verb, director string) error {
-	s.say(verb, "%s: clusterctl %s %s --yes", host, verb, director)
+	args := []string{verb, director, "--yes"}
+	s.say(verb, "%s: clusterctl %s", host, strings.Join(args, " "))
 	quote := func(line string) { s.say("", "| %s", line) }
-	_, err := s.director(host).CtlTo(ctx, &lineWriter{take: quote}, &lineWriter{take: quote},
-		verb, director, "--yes")
+	_, err := s.director(host).CtlTo(ctx, &lineWriter{take: quote}, &lineWriter{take: quote}, args...)
 	return err
 }
 
