@@ -3,6 +3,8 @@ package isolation
 import "quorate/config"
 
 // The priorities that an isolated MASTER advertises. They decide between directors that return together.
+// Between equal values, the configured priorities decide. Backups do not preempt a member for Newcomer or
+// Incumbent. With leases, the director asks for the lease with the same low priority.
 const (
 	// Weakened is for a director whose failed checks would cost it the VIP. Backups preempt it.
 	Weakened uint8 = 1
