@@ -252,8 +252,9 @@ func Get(c *cli.Session) *cobra.Command {
 comment records the generation, so that push can detect conflicting changes in
 an edited copy.
 
-Passwords and keys are masked, and push rejects a masked file. Root and users
-with the admin role can print them with --show-secrets.
+Passwords and keys are masked. push rejects a masked value, but only warns of
+asterisks inside a command or path. Root and users with the admin role can
+print the secrets with --show-secrets.
 To get a copy for editing, run:
 
   clusterctl get --show-secrets > FILE`,
