@@ -29,7 +29,7 @@ type drainOutcome struct {
 	Undone bool `json:"undone,omitempty"`
 
 	stranded  string // a VIP that has not returned after Undone
-	undrained bool   // somebody else has ended the drain
+	undrained bool   // somebody else has ended the drain, or it has expired
 }
 
 // drain follows one drain from its plan to its outcome.

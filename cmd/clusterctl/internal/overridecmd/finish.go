@@ -2,6 +2,7 @@ package overridecmd
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -99,6 +100,20 @@ func (r *remainder) await(ctx context.Context, status func(context.Context) (*he
 		}
 		return waited, api.Errorf(api.CodeTimeout, "gave up waiting: %s", console.Clean(r.String()))
 	}
+}
+
+// unreachedOwners warns of moves with drain_connections whose former owner cannot be asked. A successor passes
+// packets on only to a member that it hears.
+func unreachedOwners(before *health.Status, moves []directors.Move) (warnings []string) {
+	for _, m := range moves {
+		owner := lineOf(before, m.From)
+		_, drains := drainOf(lineOf(before, m.To), m.Instance)
+		if drains && (owner.Name == "" || isSilent(owner)) {
+			warnings = append(warnings, fmt.Sprintf("the move can break the connections to %s on %s in spite of "+
+				"drain_connections: that host does not answer on the cluster port", m.Instance, m.From))
+		}
+	}
+	return warnings
 }
 
 // glance reports what the former owners of some moves do with their connections, without waiting for the end.

@@ -39,6 +39,7 @@ func ended(cause stranded.Cause, count int) phase {
 func statusIn(p phase, began time.Time) *health.Status {
 	d1 := health.NodeLine{Name: "d1", Instances: []node.InstanceStatus{{Name: "WEB", State: "BACKUP"}},
 		Workers: []api.WorkerStatus{{Worker: "checker", PID: 7, Alive: true, Applied: 1, Reported: 1}}}
+	d1.Drained = &node.VIPOrder{Node: "d1"}
 	p(&d1, began)
 	d2 := health.NodeLine{Name: "d2", Drains: []stranded.Drain{{Instance: "WEB", Phase: stranded.Idle}}}
 	return &health.Status{Time: time.Now(), Nodes: []health.NodeLine{d1, d2}}
@@ -75,6 +76,10 @@ func TestDrainWaitsForConnections(t *testing.T) {
 		owns(n, began)
 		n.Instances[0].State = "MASTER"
 	}
+	undrained := func(n *health.NodeLine, began time.Time) {
+		finishes(5)(n, began)
+		n.Drained = nil
+	}
 	for name, c := range map[string]struct {
 		before  phase
 		moves   []directors.Move
@@ -94,6 +99,11 @@ func TestDrainWaitsForConnections(t *testing.T) {
 		"restart at first": {restarting, moveOfWeb, script{0: restarting, 20: finishes(2), 30: done}, 30, none},
 		"keyword removed": {owns, moveOfWeb, script{0: finishes(5), 5: omits}, 15,
 			"! 5 connections to WEB on d1 were reset: " + stranded.Stopped.Explain("d1", "d2")},
+		"clusterd restarts": {owns, moveOfWeb,
+			script{0: finishes(5), 5: away, 9: reports(stranded.Drain{Phase: stranded.Idle})}, 19,
+			"! 5 connections to WEB on d1 were reset: " + stranded.Stopped.Explain("d1", "d2")},
+		"undrain without a failback": {owns, moveOfWeb, script{0: finishes(5), 9: undrained}, 9,
+			"unsafe: " + mayReturn("d1")},
 		"director dies": {owns, moveOfWeb, script{0: finishes(5), 5: away}, 360,
 			"unsafe: d1 does not report that its connections to WEB have ended"},
 		"move unseen": {owns, moveOfWeb, script{0: owns}, 60,
@@ -189,4 +199,23 @@ func TestFailoverNamesFormerOwner(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestMoveFromUnreachedOwnerWarns(t *testing.T) {
+	for name, c := range map[string]struct {
+		d1       phase
+		from     string
+		instance string
+		warnings int
+	}{
+		"answers":           {owns, "d1", "WEB", 0},
+		"silent":            {away, "d1", "WEB", 1},
+		"known by adverts":  {away, "10.0.0.1", "WEB", 1},
+		"lacks the keyword": {away, "d1", "DNS", 0},
+	} {
+		moves := []directors.Move{{Instance: c.instance, From: c.from, To: "d2"}}
+		if got := unreachedOwners(statusIn(c.d1, time.Now()), moves); len(got) != c.warnings {
+			t.Errorf("%s: got %q, want %d warnings", name, got, c.warnings)
+		}
+	}
 }

@@ -221,7 +221,7 @@ func move(unlimited context.Context, c *cli.Session, m *moveFlags, summary func(
 			return err
 		}
 	}
-	if err := m.confirm(c, plan); err != nil {
+	if err := m.confirm(c, plan, before); err != nil {
 		return err
 	}
 	own, err := cl.Node(ctx)
@@ -266,14 +266,14 @@ func move(unlimited context.Context, c *cli.Session, m *moveFlags, summary func(
 }
 
 // confirm prints the warnings of a plan, and asks before VIPs move.
-func (m *moveFlags) confirm(c *cli.Session, plan api.MoveAnswer) error {
+func (m *moveFlags) confirm(c *cli.Session, plan api.MoveAnswer, before *health.Status) error {
 	for _, mv := range plan.Moves {
 		if mv.Unfit != "" {
 			console.Say(c.Err, "warning: %s may serve %s worse than %s: it %s\n", mv.To, console.Name(mv.Instance),
 				mv.From, console.Clean(mv.Unfit))
 		}
 	}
-	breaks := finishing.Warnings(plan.Breaks)
+	breaks := append(finishing.Warnings(plan.Breaks), unreachedOwners(before, plan.Moves)...)
 	if len(plan.Moves) == 0 || m.yes || m.req.Undo { // confirming an override also confirms its undo
 		for _, line := range breaks {
 			if c.Output == "table" { // JSON has a field
@@ -359,7 +359,7 @@ func (m *moveFlags) show(w io.Writer, r moveReport) {
 	if r.Undone {
 		r.summary = "the drain was undone; to keep it in any case, add --force"
 	} else if r.undrained {
-		r.summary = m.req.Node + " is no longer drained; somebody has run clusterctl undrain"
+		r.summary = m.req.Node + " is no longer drained: somebody has run clusterctl undrain, or the drain has expired"
 	}
 	if m.isDrain() && len(r.Unsafe)+len(r.probes.failing) > 0 {
 		console.Say(w, "do not stop %s; see clusterctl status\n", console.Clean(m.req.Node))

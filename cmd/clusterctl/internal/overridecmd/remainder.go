@@ -38,7 +38,7 @@ type remainder struct {
 	unsafe   []string
 
 	counts    map[string]int // the last one of each instance
-	undrained bool           // somebody has ended the drain
+	undrained bool           // the drain has ended
 }
 
 // newRemainder takes the status from before the drain. The other directors' reports and files also show which
@@ -85,6 +85,10 @@ func (r *remainder) look(st *health.Status, now time.Time) (waits bool) {
 		own = lineOf(st, r.name)
 		r.progress = progressOf(st, own)
 	}
+	if r.undrained = isUndrained(own); r.undrained {
+		r.unsafe = []string{mayReturn(r.name)}
+		return false
+	}
 	if end := now.Add(r.progress.Left); r.progress.Left > 0 && end.After(r.deadline) {
 		r.deadline = end
 	}
@@ -118,7 +122,6 @@ func (r *remainder) judge(st *health.Status, instance string, now time.Time) {
 	switch {
 	case in != nil && in.State == vrrp.Master.String():
 		r.unsafe = append(r.unsafe, fmt.Sprintf("%s has returned to %s", instance, r.name))
-		r.undrained = lineOf(st, r.name).Drained == nil
 	case reported && d.Phase != stranded.Idle:
 		delete(r.omitted, instance)
 	case reported && !wasBusy:
@@ -129,7 +132,8 @@ func (r *remainder) judge(st *health.Status, instance string, now time.Time) {
 	case r.omitted[instance].IsZero():
 		r.omitted[instance] = now
 	case now.Sub(r.omitted[instance]) >= reportsWithin:
-		if wasBusy && !reported {
+		// A worker that stops resets the connections, and the next one knows nothing of them.
+		if wasBusy && (!reported || r.counts[instance] > 0) {
 			r.results = append(r.results, finishing.Result{Instance: instance, From: r.name,
 				Outcome: stranded.Outcome{Cause: stranded.Stopped, Connections: r.counts[instance]}})
 		}

@@ -26,6 +26,7 @@ type vacancy struct {
 	files         map[string]*config.Config // of the directors that did not answer
 	routesSettled bool
 	adverts       map[[2]string]uint64 // the count when an owner was first heard, by instance and address
+	wasDrained    bool                 // in an earlier look
 	drainOutcome
 }
 
@@ -36,6 +37,11 @@ func (v *vacancy) look(st *health.Status) (open bool) {
 		v.Unsafe = []string{cmp.Or(v.answer.Unreached, v.name+" does not answer, and may still hold its VIPs")}
 		return v.answer.Unreached == ""
 	}
+	if v.undrained = v.wasDrained && isUndrained(lineOf(st, v.name)); v.undrained {
+		v.Unsafe = []string{mayReturn(v.name)}
+		return false
+	}
+	v.wasDrained = v.wasDrained || lineOf(st, v.name).Drained != nil
 	for _, l := range st.VIPs {
 		if why, final := v.judge(st, l); why != "" {
 			v.Unsafe, open = append(v.Unsafe, why), open || !final
@@ -221,6 +227,14 @@ func lastVote(st *health.Status, name string) string {
 func failsClients(in node.InstanceStatus) bool {
 	return in.Fitness != nil && (in.Fitness.Host.Len() > 0 || in.Fitness.Suspect != "")
 }
+
+// isUndrained asks the instances too, because a cluster worker that is starting has read no overrides yet.
+func isUndrained(n health.NodeLine) bool {
+	drains := func(in node.InstanceStatus) bool { return in.Order != nil && in.Order.Drains() }
+	return n.Drained == nil && len(n.Instances) > 0 && !slices.ContainsFunc(n.Instances, drains)
+}
+
+func mayReturn(name string) string { return "the VIPs may return to " + name + " at any time" }
 
 func isSilent(n health.NodeLine) bool { return n.State == "unreachable" }
 

@@ -103,3 +103,16 @@ func TestDrainNamesActualSuccessor(t *testing.T) {
 		t.Errorf("the move names %s, but d2 has the VIP", got)
 	}
 }
+
+// With equal priorities, the VIP does not return after a colleague's undrain.
+func TestDrainEndsAtUndrain(t *testing.T) {
+	v := vacancy{name: "d1", before: pairStatus(t, "d1", func(_, _ *health.Report) {})}
+	plain := pairStatus(t, "d2", func(_, _ *health.Report) {})
+	if open := v.look(plain); !open || v.undrained {
+		t.Errorf("a drain that has not arrived counts as ended: %q", v.Unsafe)
+	}
+	v.look(pairStatus(t, "d1", func(d1, _ *health.Report) { d1.Status.Orders = []node.VIPOrder{{Node: "d1"}} }))
+	if open := v.look(plain); open || !v.undrained || len(v.Unsafe) != 1 {
+		t.Errorf("after the undrain: open %v, undrained %v, %q", open, v.undrained, v.Unsafe)
+	}
+}
