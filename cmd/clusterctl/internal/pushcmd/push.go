@@ -60,7 +60,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f.StringVar(&p.req.Canary, "canary", "",
 		"first run the configuration only on director `NAME`, for 10 s or the time given by --watch")
 	f.DurationVar(&p.req.Confirm, "confirm", 0, "roll back unless \"clusterctl confirm\" is run within this time")
-	f.BoolVarP(&p.yes, "yes", "y", false, "do not ask for confirmation, even if a VIP is removed")
+	f.BoolVarP(&p.yes, "yes", "y", false,
+		"do not ask for confirmation, even if a VIP is removed; without a terminal, the command never asks")
 	f.StringVar(&p.req.ID, "id", "", "retry an interrupted push without applying it twice; use the `ID` "+
 		"from its error message")
 	// -1 means "not given", which the help should not print as a default.
