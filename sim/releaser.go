@@ -55,14 +55,16 @@ func (d *daemon) configureRelease(c *config.Config) {
 		d.k.ServeLocally()
 	}
 	r := d.releaser()
-	r.site = site
+	if r.site = site; len(site.VIPs) == 0 {
+		r.standings, r.present = nil, nil
+	}
 	r.step(stranded.Configure{Site: site, Found: r.adopt(r.inspect())})
 	r.look()
 }
 
 // look tells the machine of changed states and addresses. Simulated notify scripts take no time.
 func (r *releaser) look() {
-	if r == nil {
+	if r == nil || len(r.site.VIPs) == 0 {
 		return
 	}
 	standings, present := stranded.Standings{}, stranded.Present{}

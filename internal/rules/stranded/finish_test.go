@@ -137,3 +137,19 @@ func TestSiteLimitsDrainedVIPs(t *testing.T) {
 			s.Undrained, found)
 	}
 }
+
+// The driver watches nothing while the file has no keyword, so the VIP can move unseen.
+func TestKeywordReturnsAfterMove(t *testing.T) {
+	b, _ := newDrainBench(t, nil)
+	b.step(b.d1, Configure{})
+	b.become(b.d2, Serving)
+	b.run(5 * time.Second)
+	b.step(b.d1, Configure{Site: drainSite})
+	if d := b.d1.Drains()[0]; d.Phase != Idle {
+		t.Errorf("the backup reports %+v", d)
+	}
+	b.become(b.d1, Relieved)
+	if len(b.d1.kept) > 0 {
+		t.Error("the backup begins a drain, although nothing has moved")
+	}
+}

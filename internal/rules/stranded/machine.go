@@ -192,6 +192,7 @@ func (m *Machine) configure(ev Configure) {
 	m.bind()
 	if len(m.vips) == 0 {
 		m.copies, m.release = nil, release{}
+		m.standings, m.present = nil, nil // the driver stops following them
 	}
 }
 

@@ -182,7 +182,7 @@ func (w *worker) Reported(en node.Entry) {
 	if w.loop.Current() != nil {
 		w.snmp.Trap(&w.loop.Current().Global, keepalived.VRRPTrap(w.loop.Current(), en))
 	}
-	w.standings.outdated = len(w.standings.site.VIPs) > 0
+	w.standings.touch()
 	if en.Event != node.EventVRRPMaster {
 		return
 	}

@@ -27,6 +27,9 @@ type standings struct {
 	polling   bool
 }
 
+// touch notes a possible change. Standings that were told are also withdrawn, or a later push would find them.
+func (s *standings) touch() { s.outdated = len(s.site.VIPs)+len(s.told) > 0 }
+
 // tenancy is the state of an instance.
 type tenancy struct {
 	state    vrrp.State
@@ -44,7 +47,7 @@ func (w *worker) configureStandings(c *config.Config) {
 		return
 	}
 	s.site = stranded.SiteOf(c)
-	if s.outdated = len(s.site.VIPs) > 0; s.outdated && s.board == nil {
+	if s.touch(); s.outdated && s.board == nil {
 		s.board = new(releaser.Board(w.cfg.RunDir))
 		trouble := w.loop.ErrorSink()
 		go s.board.Run(w.loop.Context(), func(err error) { trouble("instance states for release_clients", err) })
