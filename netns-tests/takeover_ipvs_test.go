@@ -243,6 +243,40 @@ func balancersInOneNamespace(t *testing.T) {
 	w.tableIs(5*time.Second, "d1")
 }
 
+// A service passes from a daemon under the name keepalived to a member, and back. Each must know the host's own
+// values, also after an upgrade.
+func TestSysctlsAcrossConversion(t *testing.T) {
+	if !inGuest(t) {
+		return
+	}
+	r := newRoad(t, []string{"d1"})
+	r.write("d1.conf", string(readFile(t, r.file("d1")))+"virtual_server 192.168.2.240 81 {\n protocol TCP\n"+
+		" lb_algo rr\n lb_kind DR\n real_server 192.168.2.221 81 {\n }\n}\n")
+	sysctlsAre := func(want string) {
+		t.Helper()
+		r.eventually(10*time.Second, "the sysctls are "+want, func() string {
+			now := r.shellOn("d1", "cd /proc/sys/net/ipv4/vs; echo $(cat expire_nodest_conn expire_quiescent_template)")
+			return lacks(now, want)
+		})
+	}
+	// Under the name keepalived, clusterd looks for the member in the default directories.
+	private := fmt.Sprintf(`mount -t tmpfs lib /var/lib; ln -s %s /var/lib/quorate; ln -sfn %s /run/quorate; exec "$@"`,
+		r.stateDir("d1"), r.director("d1").RunDir)
+	r.startKeepalived("d1", "unshare", "--mount", "sh", "-ec", private, "sh", r.keepalivedProgram(true))
+	r.owned(10*time.Second, "d1", vip, "d1")
+	sysctlsAre("1 1")
+	r.convert("d1", "")
+	r.check(r.director("d1").Upgrade(r.ctx))
+	r.healthy("d1")
+	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 0)
+	sysctlsAre("1 1")
+	r.end("d1", "keepalived", termSignal)
+	sysctlsAre("0 0")
+	if strings.Contains(r.logOf("d1"), "expire_nodest_conn is already on") {
+		t.Error("a daemon took its predecessor's value for the operator's")
+	}
+}
+
 // TestFlushBesideKeepalived: lvs_flush and lvs_flush_on_stop delete a foreign service at a start and a stop, as
 // under keepalived, and at no other time.
 func TestFlushBesideKeepalived(t *testing.T) {

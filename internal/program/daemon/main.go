@@ -331,9 +331,9 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	witness := s.isWitness() || s.file == "" && s.isLeaving()
 	handedBack := filepath.Join(s.runDir, dropin.HandedBackName)
 	_ = os.Remove(handedBack)
-	if dropin.SetPredecessor(0); s.note.ID != "" && s.isLeaving() {
+	if dropin.SetPredecessor(0, ""); s.note.ID != "" && s.isLeaving() {
 		member, _, _ := host.ReadNote(s.memberRunDir)
-		dropin.SetPredecessor(member)
+		dropin.SetPredecessor(member, s.memberRunDir)
 	}
 	if !s.checkOnly && !witness {
 		add("vrrp")

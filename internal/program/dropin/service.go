@@ -21,10 +21,24 @@ const FollowsName = "follows-keepalived"
 // shutdown_script.
 const HandedBackName = "handed-back"
 
-const predecessorEnv = "QUORATE_PREDECESSOR"
+const (
+	predecessorEnv    = "QUORATE_PREDECESSOR"
+	predecessorDirEnv = "QUORATE_PREDECESSOR_DIR"
+)
 
 // SetPredecessor tells this daemon's workers that it replaces the cluster member with that PID, or none for 0.
-func SetPredecessor(pid int) { _ = os.Setenv(predecessorEnv, strconv.Itoa(pid)) }
+func SetPredecessor(pid int, runDir string) {
+	_ = os.Setenv(predecessorEnv, strconv.Itoa(pid))
+	_ = os.Setenv(predecessorDirEnv, runDir)
+}
+
+// PredecessorRunDir returns the run directory of the member that this daemon replaces, or "" if none is running.
+func PredecessorRunDir() string {
+	if !HasPredecessor() {
+		return ""
+	}
+	return os.Getenv(predecessorDirEnv)
+}
 
 // HasPredecessor reports whether the member that this daemon replaces is still running.
 func HasPredecessor() bool {

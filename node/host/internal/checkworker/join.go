@@ -1,6 +1,9 @@
 package checkworker
 
 import (
+	"os"
+	"slices"
+
 	"quorate/config"
 	"quorate/internal/program/dropin"
 	"quorate/node"
@@ -33,6 +36,23 @@ func (w *worker) lookAtKeepalived(c *config.Config) (ev node.KeepalivedBalances,
 		w.joined = others
 	}
 	return ev, true
+}
+
+// otherRunDirs returns the run directories of the other quorate daemons in this network namespace.
+func otherRunDirs() (dirs []string) {
+	if dir := dropin.PredecessorRunDir(); dir != "" {
+		dirs = append(dirs, dir)
+	}
+	notes := dropin.List(dropin.RunRoot)
+	if len(notes) == 0 {
+		return dirs
+	}
+	for _, k := range proc.Keepaliveds(os.Getppid()) {
+		if at := slices.IndexFunc(notes, func(n dropin.Note) bool { return n.PID == k.PID }); at >= 0 {
+			dirs = append(dirs, notes[at].RunDir)
+		}
+	}
+	return dirs
 }
 
 // watchKeepalived tells the machine when a keepalived that has its services ends.

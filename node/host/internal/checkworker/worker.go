@@ -123,7 +123,7 @@ func Run(ctx context.Context, cfg Config) error {
 func (w *worker) openKernel() {
 	w.table = ipvstable.New(ipvstable.Config{Log: w.cfg.Log, Open: w.cfg.OpenIPVS, SetError: w.loop.ErrorSink(),
 		Post: func(ev node.Event) { w.loop.Post(ev) }, RunDir: w.cfg.RunDir, Namespace: w.cfg.IPVSNamespace,
-		HasSibling: beside.HasSibling})
+		HasSibling: beside.HasSibling, OtherRunDirs: otherRunDirs()})
 	if w.cfg.Clustered() {
 		w.sync = syncpipe.New(w.loop.Context(), syncpipe.Config{Log: w.cfg.Log, Conn: w.cfg.Conn,
 			Do: w.loop.Do, Table: w.table, Shelf: syncjournal.NewShelf(supervisor.InheritedShelf()), SetCondition: w.report.SetCondition,

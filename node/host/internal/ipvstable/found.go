@@ -51,7 +51,9 @@ func (t *tuning) expiryFixed() bool {
 	}
 	var value []byte
 	var readOnly error
+	var isInherited bool
 	err := t.in(func() (err error) {
+		_, isInherited = t.theirChange(expireNoDest)
 		if value, err = os.ReadFile(t.file(expireNoDest)); err != nil {
 			return err
 		}
@@ -65,7 +67,7 @@ func (t *tuning) expiryFixed() bool {
 	switch {
 	case errors.Is(err, os.ErrNotExist), readOnly != nil: // it is missing in a user namespace
 		return true
-	case err != nil, strings.TrimSpace(string(value)) == "0", setBySibling:
+	case err != nil, strings.TrimSpace(string(value)) == "0", isInherited, setBySibling:
 		return false
 	}
 	t.log.Info(expireNoDest + " is already on, so a real server that fails its check loses its connections. " +

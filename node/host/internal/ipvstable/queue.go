@@ -48,6 +48,8 @@ type Config struct {
 	Namespace string                      // of IPVS; empty: the current one
 	// HasSibling reports whether another quorate daemon may rely on the same sysctls. It may be nil.
 	HasSibling func() bool
+	// OtherRunDirs are those of the quorate daemons that run beside this one, or that it replaces.
+	OtherRunDirs []string
 }
 
 // New starts a Queue.
@@ -55,6 +57,7 @@ func New(cfg Config) *Queue {
 	q := &Queue{cfg: cfg, tuning: newTuning(cfg.Log, cfg.RunDir, cfg.Namespace),
 		kick: make(chan struct{}, 1), done: make(chan struct{})}
 	q.tuning.hasSibling = cfg.HasSibling
+	q.tuning.readOthers(cfg.OtherRunDirs)
 	go q.work()
 	return q
 }

@@ -27,8 +27,11 @@ type tuning struct {
 	kept tunedFile
 	must []node.Sysctl // see enforce
 
-	hasSibling func() bool // see Config
+	hasSibling func() bool    // see Config
+	theirs     []sysctlBefore // see inherit
 }
+
+const tunedName = "ipvs-settings.json" // in the run directory
 
 // tunedFile holds the previous values.
 type tunedFile struct {
@@ -47,7 +50,7 @@ func newTuning(log *slog.Logger, runDir, namespace string) *tuning {
 		return netns.Do(namespace, f)
 	}}
 	if runDir != "" {
-		t.path = filepath.Join(runDir, "ipvs-settings.json")
+		t.path = filepath.Join(runDir, tunedName)
 		if err := checkpoint.ReadJSON(t.path, &t.kept); err != nil {
 			log.Warn("cannot read the saved IPVS settings, so clusterd may not restore the original "+
 				"settings when it stops", "error", err)
@@ -81,8 +84,8 @@ func (t *tuning) apply(b ipvs.Backend, a node.TuneIPVS) error {
 	return errors.Join(t.setTimeouts(b, a.Timeouts), t.in(func() error { return t.setSysctls(a.Sysctls) }))
 }
 
-// siblingBalances reports whether another daemon's services still need the sysctls. That daemon found them set,
-// and would not set them again.
+// siblingBalances reports whether another daemon's services still need the sysctls. That daemon would not set
+// them again.
 func (t *tuning) siblingBalances(b ipvs.Backend) bool {
 	if t.hasSibling == nil || !t.hasSibling() {
 		return false
@@ -164,11 +167,11 @@ func (t *tuning) file(name string) string {
 // setSysctls sets each sysctl only once, so that an operator's later change stays. It restores those
 // that are no longer listed, or are listed with another value.
 func (t *tuning) setSysctls(list []node.Sysctl) error {
-	stays := map[string]bool{}
+	errs, stays := []error{t.inherit(list)}, map[string]bool{}
 	for _, v := range list {
 		stays[v.Name] = t.hasSet(v)
 	}
-	errs := []error{t.restoreSysctls(func(name string) bool { return !stays[name] })}
+	errs = append(errs, t.restoreSysctls(func(name string) bool { return !stays[name] }))
 	for _, v := range list {
 		if !t.holds(v.Name) {
 			errs = append(errs, t.setSysctl(v))
