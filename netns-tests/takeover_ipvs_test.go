@@ -93,7 +93,7 @@ func takeOverServices(t *testing.T) {
 	notified := func() string { return string(readFile(t, calls)) }
 	w.eventually(5*time.Second, "keepalived's scripts have run", func() string {
 		return lacks(notified(), "down 231:80", "up 221:81", "quorum up 81", "down 231:82", "quorum down 82",
-			"down 231:83")
+			"down 231:83", "down 231:81")
 	})
 	table, before := w.table("d1"), notified()
 
