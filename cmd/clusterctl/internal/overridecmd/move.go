@@ -282,7 +282,7 @@ func (m *moveFlags) confirm(c *cli.Session, plan api.MoveAnswer, before *health.
 		}
 		return nil
 	}
-	effects := append(m.lines(plan.Moves, "moves"), sourcenat.List(plan.SourceNAT).Lines()...)
+	effects := append(m.lines(m.withRivals(before, plan.Moves), "moves"), sourcenat.List(plan.SourceNAT).Lines()...)
 	for _, s := range plan.Stays {
 		effects = append(effects, console.Clean(s.String()))
 	}
