@@ -75,6 +75,20 @@ func TestDrainCommandWaits(t *testing.T) {
 		}
 		s.prints("d2", "drain d1 --yes --timeout 8s", 0, "d1 has no connection to VI_A left")
 	})
+	t.Run("undrain", func(t *testing.T) {
+		s := queuedWaitingSite(t, waitingConf{cluster: " drain_connections 300\n"}, onRaft)
+		conns := s.beginDraining()
+		ended := s.drainInBackground()
+		s.comesToPrint(15*time.Second, "d2", "status", "HEALTHY", four)
+		time.Sleep(2 * time.Second) // the command sees the move too
+		s.ctl("d2", "undrain", "d1")
+		r := <-ended
+		if bad := r.mismatch([]string{"moved from d1 to d2", "do not stop d1", "d1 is no longer drained"}); bad != "" ||
+			r.code != 1 {
+			t.Errorf("%s: %v", bad, r)
+		}
+		s.survive("an undrain", conns, "d1")
+	})
 	t.Run("obstacle", func(t *testing.T) {
 		s := queuedWaitingSite(t, waitingConf{cluster: " release_clients on\n @d1 drain_connections 300\n"}, onRaft)
 		s.begin()

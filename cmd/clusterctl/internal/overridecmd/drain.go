@@ -30,6 +30,7 @@ type drainOutcome struct {
 
 	stranded  string // a VIP that has not returned after Undone
 	undrained bool   // somebody else has ended the drain, or it has expired
+	hasMoved  bool   // the director has been seen without its VIPs
 }
 
 // drain follows one drain from its plan to its outcome.
@@ -102,6 +103,7 @@ func (d *drain) awaitOwners(ctx, limited context.Context) error {
 		if d.look(st) {
 			return d.Unsafe[0]
 		}
+		d.hasMoved = d.hasMoved || len(d.Unsafe) == 0
 		return ""
 	})
 	select {

@@ -117,8 +117,12 @@ func unreachedOwners(before *health.Status, moves []directors.Move) (warnings []
 }
 
 // glance reports what the former owners of some moves do with their connections, without waiting for the end.
+// before is nil if the plan has expected no move.
 func glance(ctx context.Context, cl *api.Client, before *health.Status,
 	moves []directors.Move) (o finishOutcome) {
+	if before == nil {
+		return o
+	}
 	moves = slices.DeleteFunc(slices.Clone(moves), func(m directors.Move) bool {
 		_, reported := drainOf(lineOf(before, m.From), m.Instance)
 		return !reported

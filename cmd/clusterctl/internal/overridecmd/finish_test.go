@@ -219,3 +219,10 @@ func TestMoveFromUnreachedOwnerWarns(t *testing.T) {
 		}
 	}
 }
+
+// A backup can become fit between the plan of an undo and the undo, so that a VIP moves unexpectedly.
+func TestGlanceAtUnplannedMove(t *testing.T) {
+	if o := glance(t.Context(), nil, nil, moveOfWeb); len(o.Finished)+len(o.Finishing) > 0 {
+		t.Errorf("got %+v", o)
+	}
+}

@@ -336,7 +336,7 @@ func (m *moveFlags) show(w io.Writer, r moveReport) {
 	switch {
 	case r.late != "":
 		verb, unsynced = "is due to move", "connection sync is incomplete"
-	case len(r.Unsafe) > 0 || r.Undone:
+	case len(r.Unsafe) > 0 && !r.hasMoved || r.Undone:
 		verb = "was to move"
 	}
 	for _, line := range append(m.lines(r.answer.Moves, verb), r.routes...) {
