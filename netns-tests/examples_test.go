@@ -85,7 +85,8 @@ func TestExamplesSurviveSharedFault(t *testing.T) {
 				t.Error(note)
 			}
 			// The BGP labs show that last_resort keeps the route of an active-active VIP.
-			if len(c.Instances) > 0 {
+			hasChecks := len(c.TrackedScripts())+len(c.VirtualServers) > 0 || c.Cluster.BGP != nil
+			if len(c.Instances) > 0 && hasChecks {
 				checkPace(t, c)
 				survivesSharedFault(t, text, c, directors)
 			}

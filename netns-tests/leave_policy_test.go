@@ -50,7 +50,7 @@ func TestLeaveObeysScriptPolicy(t *testing.T) {
 	}
 	r.ctl("d1", "push", "--watch", "0", r.write("pushed.conf", pushed))
 	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 7, "no systemd: start keepalived")
-	r.startKeepalived("d1")
+	r.restartKeepalived("d1")
 	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 0, "has left the cluster")
 	if now := string(readFile(r, r.file("d1"))); !strings.Contains(now, script) || string(readFile(r, victim)) != "precious" {
 		t.Errorf("keepalived runs\n%s", now)

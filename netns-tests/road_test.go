@@ -71,6 +71,15 @@ func (r *road) startKeepalived(host string, program ...string) {
 	r.start(host, line[0], line[1:]...)
 }
 
+// restartKeepalived starts the real one for a leave, and waits for its vrrp process.
+func (r *road) restartKeepalived(host string) {
+	r.Helper()
+	r.startKeepalived(host)
+	r.eventually(5*time.Second, "keepalived starts", func() string {
+		return either(len(r.running(host, "keepalived")) >= 2, "", "it has no child")
+	})
+}
+
 // tryConvert runs init --convert, or join --convert with a token from a member.
 func (r *road) tryConvert(host, member string) result {
 	r.Helper()
