@@ -145,8 +145,8 @@ func (w write) check(op cluster.Op) error {
 	case op.Key == KeyVersion && !w.raises(op.Value), op.Key == identity.KeyCluster,
 		op.Key == KeyHere && ruled(w.p.State) >= 2, strings.HasPrefix(op.Key, cluster.PrefixGenerations):
 		return errNotWritten
-	case op.Key == KeyVersion && ruled(w.p.State) == Baseline: // a large push through any member raises it
-		return nil
+	case op.Key == KeyVersion && ruled(w.p.State) >= Baseline && VersionOf(cluster.KV{Value: op.Value}) > ruled(w.p.State):
+		return nil // a push through any member raises it
 	case w.p.By != nil: // what only a leader writes, and what nobody reads
 		return errNotWritten
 	}
