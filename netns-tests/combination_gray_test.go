@@ -48,9 +48,12 @@ func (s *combinedSite) impairBackup(r *rand.Rand, limit time.Duration, set func(
 	return true
 }
 
-// loseGateway is harmless on an owner with direct routing, because the real servers send the replies.
 func (s *combinedSite) loseGateway(r *rand.Rand) {
-	limit, set := silentGateway.limit, (*combinedSite).setGatewaySilent
+	s.loseReturnPath(r, silentGateway.limit, (*combinedSite).setGatewaySilent)
+}
+
+// loseReturnPath is harmless on an owner with direct routing, because the real servers send the replies.
+func (s *combinedSite) loseReturnPath(r *rand.Rand, limit time.Duration, set func(*combinedSite, string, bool)) {
 	if !s.has(lvsVIP) {
 		grayAction(limit, set)(s, r)
 		return
@@ -67,7 +70,7 @@ func (s *combinedSite) loseRoute(r *rand.Rand) {
 	if s.has(withNotify) {
 		s.judge.step("wait for the routes to settle", promise{watch: 65 * time.Second}, func() {})
 	}
-	grayAction(lostRoute.limit, (*combinedSite).setRouteLost)(s, r)
+	s.loseReturnPath(r, lostRoute.limit, (*combinedSite).setRouteLost)
 }
 
 // narrowPort adds clients that need full-size packets. The judge's own would not notice, and then nothing may move.
