@@ -81,7 +81,9 @@ cat >"$dir/on" <<X
 #!/bin/sh
 pid=\$(head -1 "$GROUPS_AT/\$1/init.scope/cgroup.procs") || exit
 shift
-exec nsenter --all --target "\$pid" env -i -C /root HOME=/root TERM="\${TERM-dumb}" PATH=/usr/sbin:/usr/bin bash -c "\$*"
+# A shutdown stops all processes for a moment. A forking nsenter would stop with its child, for ever, and block the reboot.
+exec nsenter --all --no-fork --target "\$pid" env -i -C /root HOME=/root TERM="\${TERM-dumb}" PATH=/usr/sbin:/usr/bin \\
+	sh -c 'bash -c "\$0"; exit' "\$*"
 X
 chmod 755 "$dir/on"
 
