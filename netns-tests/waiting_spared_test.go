@@ -73,7 +73,7 @@ func (s *waitingSite) visit(meanwhile func()) {
 
 func (s *waitingSite) blockClusterPort() {
 	s.onSwitch(`nft 'table bridge port { chain forward { type filter hook forward priority 0
-		iifname { "d1", "d2" } oifname { "d1", "d2" } meta l4proto tcp drop; }; }'`)
+		tcp dport 8377 drop; tcp sport 8377 drop; }; }'`)
 }
 
 // delayStandings keeps the states of a director's instances from its checker worker, which then sees the
