@@ -29,7 +29,7 @@ type Limits struct {
 	// also lowers the priority, so that every other router wins.
 	Resign string
 	// ResignOften repeats that priority 0 so often that a router which does not preempt takes over as soon as one
-	// that does.
+	// that does. A BACKUP with it takes over at a priority 0 although it resigns too.
 	ResignOften bool
 	// YieldAfterStall makes a MASTER that wakes from a stall yield to any successor, which then keeps
 	// the connections that it accepted. Otherwise priorities decide, as in keepalived.

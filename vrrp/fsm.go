@@ -218,7 +218,8 @@ func (i *Instance) backupHearsStop(src netip.Addr) {
 	skew := i.SkewTime()
 	// An owner with the lowest priority may only be resigning again. If this router resigns too, a takeover
 	// would be undone at once, so it waits until that owner's next advert is overdue.
-	if i.limits.Resign != "" && i.master == src && i.masterPrio == 1 && i.prio == 1 {
+	bothResign := i.limits.Resign != "" && i.master == src && i.masterPrio == 1 && i.prio == 1
+	if bothResign && !i.limits.ResignOften {
 		skew += i.masterInt
 	}
 	i.push(Note{Kind: NotePriorityZero, Src: src,

@@ -109,6 +109,7 @@ func (i *instance) input(e *Elector) policy.Input {
 		Applied:     i.own.override,
 		Passed:      i.own.passed,
 		GroupTracks: i.own.groupTracks,
+		Primary:     i.follows() != "",
 		Unconfirmed: i.own.unconfirmed,
 		Keepalived:  i.awaitsKeepalived(e),
 	}

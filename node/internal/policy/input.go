@@ -24,6 +24,7 @@ type Input struct {
 	// GroupTracks are the Tracks of its whole sync group. They matter only with an override.
 	GroupTracks []vrrp.Tracked
 	Boost       uint8 // the priority of a recent fast takeover; 0 if there was none
+	Primary     bool  // the instance follows a "primary" script
 	// Unconfirmed says why the "primary" script that the instance follows passes only by its last result.
 	Unconfirmed string
 

@@ -39,7 +39,8 @@ func Decide(in *Input) Decision {
 		// Only another primary can be BACKUP. It must win even if it may not preempt.
 		limits.Resign = in.Unconfirmed
 	}
-	limits.ResignOften = in.Unconfirmed != "" // once another host is promoted, writes to this one are lost
+	// Once another host is promoted, writes to the former primary are lost. So the new one takes over even if it is drained.
+	limits.ResignOften = in.Unconfirmed != "" || in.Primary && in.Router.State != vrrp.Master
 	// With automatic fast takeover a successor is likely after a stall, and it has the newer connections.
 	limits.YieldAfterStall = in.Settings.Auto && in.Settings.DeadInterval > 0
 	limits.Isolated, d.WatchLink = in.isolatedPriority(), in.yieldsOnReturn()
