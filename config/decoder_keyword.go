@@ -124,7 +124,7 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 		if _, ok := d.schema.Nearest(path, s.Keyword()); ok {
 			return false // a typo
 		}
-		d.Warnf(s.Pos, "obsolete", s.Keyword(), "use: group { "+s.Keyword()+" }",
+		d.WarnSkipf(s.Pos, "obsolete", s.Keyword(), "use: group { "+s.Keyword()+" }",
 			"%q is outside a group block; keepalived no longer accepts this 0.x syntax", lex.Shorten(s.Keyword()))
 		d.group.Members = append(d.group.Members, Value[string]{V: s.Keyword(), Set: true, Pos: s.Pos})
 		return true

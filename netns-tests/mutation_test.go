@@ -31,7 +31,7 @@ var (
 
 // failedMutations have each found a difference: an instance without an interface, a quote before an instance's name,
 // a word after a sync group's name, a route without "via", and a command that begins with a space.
-var failedMutations = []uint64{10892798116, 10892798161, 10892798965, 10892799160, 10892799183}
+var failedMutations = []uint64{1432, 10892798116, 10892798161, 10892798965, 10892799160, 10892799183}
 
 // mutationsAtOnce is how many files run at the same time.
 const mutationsAtOnce = 14
