@@ -20,10 +20,17 @@ func (e *Elector) setMembers(list []event.Neighbour) {
 		func(m event.Neighbour) bool { return len(m.Keeps)+len(m.Stances) > 0 }) {
 		defer e.constrainAll()
 	}
+	before := e.peers.Members
 	e.peers.Members = slices.Clone(list)
 	e.masters.invalidate()
 	e.updateSettings()
 	for _, i := range e.instances {
+		for _, r := range e.routers.rows {
+			hasJoined := before.Name(r.src) == "" && e.peers.Members.Name(r.src) != ""
+			if r.vridKey == i.key() && r.reject == vrrp.RejectStranger && hasJoined {
+				e.accepted(i, r.src) // as a backup, it sends no advert that would end the report
+			}
+		}
 		i.updateMembers(e)
 	}
 	if e.generations.Prune(list) {
