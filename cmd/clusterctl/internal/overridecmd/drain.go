@@ -29,7 +29,7 @@ type drainOutcome struct {
 	Undone bool `json:"undone,omitempty"`
 
 	stranded  string // a VIP that has not returned after Undone
-	undrained bool   // somebody else has ended the drain, or it has expired
+	undrained bool   // an undrain or the end of --for has ended the drain
 	hasMoved  bool   // the director has been seen without its VIPs
 }
 

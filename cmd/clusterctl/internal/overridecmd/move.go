@@ -359,7 +359,7 @@ func (m *moveFlags) show(w io.Writer, r moveReport) {
 	if r.Undone {
 		r.summary = "the drain was undone; to keep it in any case, add --force"
 	} else if r.undrained {
-		r.summary = m.req.Node + " is no longer drained: somebody has run clusterctl undrain, or the drain has expired"
+		r.summary = m.req.Node + " is no longer drained: clusterctl undrain was run, or the drain has expired"
 	}
 	if m.isDrain() && len(r.Unsafe)+len(r.probes.failing) > 0 {
 		console.Say(w, "do not stop %s; see clusterctl status\n", console.Clean(m.req.Node))
