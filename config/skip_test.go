@@ -181,3 +181,14 @@ func TestLinesThatKeepalivedMayObey(t *testing.T) {
 		t.Error("an import has dropped a variable that keepalived may have")
 	}
 }
+
+// keepalived skips a rejected block only if its { follows. Otherwise the block above gets its lines.
+func TestRejectedBlockWithoutBrace(t *testing.T) {
+	t.Parallel()
+	for header, spills := range map[string]bool{"vrrp_instance VI": true, "vrrp_instance VI {": false} {
+		runs, _, _, ofImport := readBothWays("virtual_ipaddress {\n192.0.2.9\n}\n}\n"+header+"\npriority 10", nil)
+		if dropped := runs.Dropped(); (len(dropped) > 0) != spills || ofImport.HasErrors() != spills {
+			t.Errorf("%s:\nimport: %v\ndropped: %v", header, ofImport, dropped)
+		}
+	}
+}

@@ -30,8 +30,9 @@ var (
 )
 
 // failedMutations have each found a difference: an instance without an interface, a quote before an instance's name,
-// a word after a sync group's name, a route without "via", and a command that begins with a space.
-var failedMutations = []uint64{1432, 10892798116, 10892798161, 10892798965, 10892799160, 10892799183}
+// a word after a sync group's name, a route without "via", a command that begins with a space, and a repeated instance
+// without its {.
+var failedMutations = []uint64{1432, 1486, 10892798116, 10892798161, 10892798965, 10892799160, 10892799183}
 
 // mutationsAtOnce is how many files run at the same time.
 const mutationsAtOnce = 14

@@ -115,6 +115,7 @@ func (im Importer) markIgnored(all []*node, id string) (_ []*node, fatal diag.Di
 		if !ok {
 			return nil, nil, false
 		}
+		found = slices.DeleteFunc(found, finding.spillsOver)
 		if slices.ContainsFunc(found, finding.standsAlone) {
 			found = slices.DeleteFunc(found, finding.mayVanish)
 		}
@@ -159,6 +160,13 @@ func (f finding) mayVanish() bool {
 	return f.Keyword == "advert_int" && f.Instead != "" || f.Keyword == "vrrp_script" && f.Code == "duplicate-name"
 }
 
+// spillsOver reports whether keepalived rejects the first line of a block that has no {. It then skips that line
+// alone, and applies the others to the block above.
+func (f finding) spillsOver() bool {
+	rejectsHeader := f.Keepalived == diag.Skips && f.Instead == "" && f.Code != codeMissingKeyword
+	return rejectsHeader && f.node.block && f.node.open == 0 && len(f.node.children) > 0
+}
+
 // standsAlone reports whether the finding's line is skipped whatever the other lines are.
 func (f finding) standsAlone() bool { return f.Keepalived == diag.Skips && !f.mayVanish() }
 
@@ -198,6 +206,10 @@ func (im Importer) markDropped(all []*node, id string) (dropped diag.Diagnostics
 			break
 		}
 		for _, f := range found {
+			if f.spillsOver() {
+				f.Message += "; without a {, keepalived adds the following lines to the block above"
+				f.Hint = "correct this line and add its {, or delete the block"
+			}
 			if t := f.node; t.ignored == "" {
 				t.ignored, t.hint, t.dropped = f.Message, f.Hint, true
 				f.Severity = diag.Error
