@@ -1,6 +1,7 @@
 package pathcheck
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 )
@@ -17,5 +18,28 @@ func TestOnlyLastingSlownessSpacesHostChecks(t *testing.T) {
 	h.record(slow, Examined{})
 	if h.cost() != slow {
 		t.Errorf("after three slow runs the cost is %v", h.cost())
+	}
+}
+
+// A full conntrack table costs an owner its VIP, and then hides the successor's adverts from it.
+func TestLostVIPStartsHostChecks(t *testing.T) {
+	m, now := New(noBalancer{}), time.Hour
+	examines := func(ev Event) (did bool) {
+		now += time.Second
+		m.Step(now, ev)
+		for _, a := range m.Ready() {
+			if _, is := a.(Examine); is {
+				did = true
+				m.Step(now, Examined{})
+			}
+		}
+		return did
+	}
+	examines(configured(t, probedVIP))
+	if !examines(Held{map[netip.Addr]bool{netip.MustParseAddr("192.0.2.1"): true}}) || examines(Tick{}) {
+		t.Fatal("the host checks do not run once at the start")
+	}
+	if !examines(Held{}) {
+		t.Error("the host checks wait for their interval after the VIP has left")
 	}
 }

@@ -152,6 +152,9 @@ func (m *Machine) hold(vips map[netip.Addr]bool) {
 		return
 	}
 	m.observer.Release(func(a netip.Addr) bool { return held[a] != m.held[a] })
+	if len(held) < len(m.held) { // a fault of this host may be the cause, and must be known before it preempts
+		m.host.hasten = true
+	}
 	m.held, m.probeAt = held, 0
 	m.epoch++
 	if !first && len(m.site.tls) > 0 { // a program that restarts can move the VIP, and load another certificate
