@@ -1,9 +1,9 @@
 package netnstests
 
 import (
+	"context"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -96,32 +96,55 @@ func (s *nginxSite) signal(sig syscall.Signal, pids ...int) {
 	}
 }
 
-// served waits until the client gets the page of one of the hosts' nginx from an address.
+// served waits until the client gets the page of one of the hosts' nginx from an address. The requests overlap,
+// because the timeout of a lost one would add to a measurement.
 func (s *nginxSite) served(address string, by ...string) {
 	s.Helper()
-	const limit = 50 * time.Millisecond // a lost SYN would be repeated only after a second
-	// Unlike eventually, this does not poll more slowly as it waits, which would add to a measurement.
-	for end := time.Now().Add(15 * time.Second * patience); ; time.Sleep(5 * time.Millisecond) {
-		var page []byte
-		err := s.lab.Host("client").Do(func() error {
-			c, err := net.DialTimeout("tcp", address+":80", limit)
-			if err != nil {
-				return err
-			}
-			defer func() { _ = c.Close() }()
-			_ = c.SetDeadline(time.Now().Add(4 * limit))
-			if _, err = io.WriteString(c, "GET / HTTP/1.0\r\n\r\n"); err == nil {
-				page, err = io.ReadAll(c)
-			}
-			return err
-		})
-		if _, body, _ := strings.Cut(string(page), "\r\n\r\n"); slices.Contains(by, body) {
-			return
-		}
-		if time.Now().After(end) {
-			s.Fatalf("%s does not serve %s: %q, %v", by, address, page, err)
+	type answer struct {
+		page string
+		err  error
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, 15*time.Second*patience)
+	defer cancel()
+	answers, pace := make(chan answer), time.NewTicker(10*time.Millisecond)
+	defer pace.Stop()
+	request := func() {
+		page, err := s.page(ctx, address)
+		select {
+		case answers <- answer{page, err}:
+		case <-ctx.Done():
 		}
 	}
+	go request()
+	for last := (answer{}); ; {
+		select {
+		case <-pace.C:
+			go request()
+		case last = <-answers:
+			if slices.Contains(by, last.page) {
+				return
+			}
+		case <-ctx.Done():
+			s.Fatalf("%s does not serve %s: %q, %v", by, address, last.page, last.err)
+		}
+	}
+}
+
+// page returns the body that the client gets from an address within 200 ms.
+func (s *nginxSite) page(ctx context.Context, address string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+	defer cancel()
+	c, err := s.lab.Host("client").DialContext(ctx, "tcp", address+":80")
+	if err != nil {
+		return "", err
+	}
+	context.AfterFunc(ctx, func() { _ = c.Close() })
+	if _, err := io.WriteString(c, "GET / HTTP/1.0\r\n\r\n"); err != nil {
+		return "", err
+	}
+	response, err := io.ReadAll(c)
+	_, body, _ := strings.Cut(string(response), "\r\n\r\n")
+	return body, err
 }
 
 // settled waits until both directors can serve, and returns the owner and a backup.
