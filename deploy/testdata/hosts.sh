@@ -100,9 +100,11 @@ start() {
 	loops[$1]=$!
 }
 
+# await_boot waits for basic.target, because the boot empties /tmp before it.
 await_boot() {
 	local limit=$((SECONDS + 180))
-	until [ -e "$GROUPS_AT/$1/system.slice/systemd-journald.service" ]; do
+	until [ -e "$GROUPS_AT/$1/system.slice/systemd-journald.service" ] &&
+		"$dir/on" "$1" systemctl --quiet is-active basic.target </dev/null 2>/dev/null; do
 		[ $SECONDS -lt $limit ] || { echo "$1 does not boot"; exit 1; }
 		sleep 0.1
 	done
