@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"quorate/api"
 	"quorate/api/health"
@@ -62,12 +63,21 @@ func awaitConfiguration(ctx context.Context, c *cli.Session, stateDir string) (c
 	saved := &generations.Dir{Path: filepath.Join(stateDir, "generations")}
 	err = cli.Await(ctx, cl, func(st *health.Status) string {
 		numbers, _ := saved.List()
-		if configured = len(numbers) > 0; configured || st.Quorum && st.Generation == 0 {
+		if configured = len(numbers) > 0; configured || isUnconfigured(st) {
 			return ""
 		}
 		return "clusterd has not received the cluster's configuration"
 	})
 	return configured, err
+}
+
+// isUnconfigured reports whether nothing has been pushed. A new member has quorum before it has the store's
+// contents, so another director has to confirm that.
+func isUnconfigured(st *health.Status) bool {
+	hasOne := func(n health.NodeLine) bool { return n.Saved > 0 }
+	confirms := func(n health.NodeLine) bool { return n.Name != st.From && !n.Witness && n.State != "unreachable" }
+	return st.Quorum && st.Generation == 0 && !slices.ContainsFunc(st.Nodes, hasOne) &&
+		slices.ContainsFunc(st.Nodes, confirms)
 }
 
 // yieldCommand returns the command with which a keepalived leaves the VIPs to this host's member, whatever it runs.
