@@ -10,6 +10,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/base/conntab"
+	"quorate/internal/rules/fitness"
 	"quorate/node"
 )
 
@@ -227,10 +228,7 @@ func (p *patient) checkStuck() {
 	}
 }
 
-// conntrackFull allows for 2 % of free entries, because those of a full table keep expiring.
-func (t Tables) conntrackFull() bool {
-	return t.ConntrackMax > 0 && t.Conntrack >= t.ConntrackMax-t.ConntrackMax/50
-}
+func (t Tables) conntrackFull() bool { return fitness.IsFullTable(t.Conntrack, t.ConntrackMax) }
 
 func (t Tables) growConntrack() string {
 	return setSysctl(fmt.Sprintf("net.netfilter.nf_conntrack_max=%d", 4*t.ConntrackMax))

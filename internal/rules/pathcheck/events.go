@@ -42,6 +42,10 @@ type Heard struct {
 // FirewallChanged says that the host's nftables rules have changed.
 type FirewallChanged struct{}
 
+// TableFull says that the conntrack table is full. That drops pings and adverts, so the host checks must find it
+// before the directors elect another owner.
+type TableFull struct{}
+
 // Observed answers an Observe. Observation is nil after an error.
 type Observed struct {
 	Observe     Observe
@@ -114,6 +118,7 @@ func (Held) event()            {}
 func (Members) event()         {}
 func (Heard) event()           {}
 func (FirewallChanged) event() {}
+func (TableFull) event()       {}
 func (Observed) event()        {}
 func (Watched) event()         {}
 func (Examined) event()        {}

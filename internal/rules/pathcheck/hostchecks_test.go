@@ -21,8 +21,7 @@ func TestOnlyLastingSlownessSpacesHostChecks(t *testing.T) {
 	}
 }
 
-// A full conntrack table costs an owner its VIP, and then hides the successor's adverts from it.
-func TestLostVIPStartsHostChecks(t *testing.T) {
+func TestFullTableStartsHostChecks(t *testing.T) {
 	m, now := New(noBalancer{}), time.Hour
 	examines := func(ev Event) (did bool) {
 		now += time.Second
@@ -39,7 +38,7 @@ func TestLostVIPStartsHostChecks(t *testing.T) {
 	if !examines(Held{map[netip.Addr]bool{netip.MustParseAddr("192.0.2.1"): true}}) || examines(Tick{}) {
 		t.Fatal("the host checks do not run once at the start")
 	}
-	if !examines(Held{}) {
-		t.Error("the host checks wait for their interval after the VIP has left")
+	if !examines(TableFull{}) {
+		t.Error("the host checks wait for their interval although the table is full")
 	}
 }

@@ -73,7 +73,7 @@ func (m *Machine) take(ev Event) {
 		m.peers.setMembers(ev.Names)
 	case Heard:
 		m.hear(ev)
-	case FirewallChanged:
+	case FirewallChanged, TableFull:
 		m.host.hasten = true
 	case Result:
 		m.recordProbe(ev)
@@ -152,9 +152,6 @@ func (m *Machine) hold(vips map[netip.Addr]bool) {
 		return
 	}
 	m.observer.Release(func(a netip.Addr) bool { return held[a] != m.held[a] })
-	if len(held) < len(m.held) { // a fault of this host may be the cause, and must be known before it preempts
-		m.host.hasten = true
-	}
 	m.held, m.probeAt = held, 0
 	m.epoch++
 	if !first && len(m.site.tls) > 0 { // a program that restarts can move the VIP, and load another certificate

@@ -13,6 +13,7 @@ import (
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/checkpoint"
+	"quorate/node/host/internal/conntable"
 	"quorate/node/host/internal/gateway"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/synprobe"
@@ -59,6 +60,9 @@ func (w *worker) tellMembers(self string, names []string) {
 func (w *worker) housekeepPath() {
 	if w.path.firewall.Happened() {
 		w.stepPath(pathcheck.FirewallChanged{})
+	}
+	if w.path.examined && conntable.ConntrackIsFull() {
+		w.stepPath(pathcheck.TableFull{})
 	}
 	w.stepPath(pathcheck.Tick{})
 }
