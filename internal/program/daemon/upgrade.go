@@ -118,10 +118,10 @@ func (s *settings) replaceRunning(ctx context.Context) (failure error) {
 	}
 }
 
-// awaitControlSocket waits briefly for the cluster worker, which starts after the vrrp worker, so that a script can
+// awaitControlSocket waits for the cluster worker, which starts after the vrrp worker, so that a script can
 // run clusterctl next.
 func (s *settings) awaitControlSocket() {
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(upgradeLimit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if conn, err := net.Dial("unix", filepath.Join(s.runDir, "ctl.sock")); err == nil {
 			_ = conn.Close()
 			return
