@@ -45,7 +45,9 @@ func TestDashboardWithoutLVS(t *testing.T) {
 	d.eventually(30*time.Second, "the page shows the move", func() string {
 		page, err = chromedp.Run(ctx, chromedp.Text("body"))
 		d.check(err)
-		if strings.Contains(page, "d1 → d") && strings.Contains(page, "priority 100 instead of 200") {
+		moved := strings.Contains(page, "d1 → d") && strings.Contains(page, "priority 100 instead of 200")
+		// Both backups can take over at once, and the one that yields then drains for a moment.
+		if moved && !strings.Contains(page, "watching for late") {
 			return ""
 		}
 		return page
