@@ -10,7 +10,6 @@ import (
 
 	"quorate/config"
 	"quorate/internal/base/conntab"
-	"quorate/internal/rules/fitness"
 	"quorate/node"
 )
 
@@ -228,7 +227,7 @@ func (p *patient) checkStuck() {
 	}
 }
 
-func (t Tables) conntrackFull() bool { return fitness.IsFullTable(t.Conntrack, t.ConntrackMax) }
+func (t Tables) conntrackFull() bool { return conntab.IsFull(t.Conntrack, t.ConntrackMax) }
 
 func (t Tables) growConntrack() string {
 	return setSysctl(fmt.Sprintf("net.netfilter.nf_conntrack_max=%d", 4*t.ConntrackMax))

@@ -29,9 +29,6 @@ const (
 // is full. That also drops pings and adverts.
 const FullTable = "tables"
 
-// IsFullTable allows for 2 % of free entries, because those of a full table keep expiring.
-func IsFullTable(entries, limit int) bool { return limit > 0 && entries >= limit-limit/50 }
-
 // OtherCertificate is the case of the remark that directors present different certificates. Only doctor shows it.
 const OtherCertificate = "other-certificate"
 

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
+	"quorate/internal/base/conntab"
 	"quorate/internal/base/nowait"
-	"quorate/internal/rules/fitness"
 )
 
 // ConntrackIsFull is cheap enough to be called every second.
@@ -21,5 +21,5 @@ func ConntrackIsFull() bool {
 		return false
 	}
 	entries := number("count")
-	return entries > 0 && fitness.IsFullTable(entries, number("max"))
+	return entries > 0 && conntab.IsFull(entries, number("max"))
 }
