@@ -302,6 +302,9 @@ func TestUpgrade(t *testing.T) {
 	if got := w.worker("d1", "vrrp", map[int]bool{old: true}); got == old {
 		t.Error("the worker is still the old one")
 	}
+	if got := w.priorities("d1"); len(got) > 0 {
+		t.Errorf("with adverts every second, the upgrade has left real-time threads: %q", got)
+	}
 	if exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", parent)); err != nil || exe != binary {
 		t.Errorf("the parent runs %q, %v; want %s", exe, err, binary)
 	}

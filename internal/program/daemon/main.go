@@ -24,6 +24,7 @@ import (
 	"quorate/config"
 	"quorate/internal/base/buildinfo"
 	"quorate/internal/base/manpage"
+	"quorate/internal/base/boost"
 	"quorate/internal/base/memcap"
 	"quorate/internal/base/sibling"
 	"quorate/internal/program/dropin"
@@ -92,6 +93,7 @@ type ClusterOptions struct {
 
 // Main is the whole program. Only the one that runs the cluster worker has it.
 func Main(cluster Cluster) {
+	boost.Resume()
 	if filepath.Base(os.Args[0]) == genhashName {
 		fmt.Fprintln(os.Stderr, "genhash:", execGenhash())
 		os.Exit(exitFatal)
@@ -235,6 +237,9 @@ func run(cmd *cobra.Command, s *settings) error {
 	}
 	s.followConversion(log)
 	upgraded, placeholder := supervisor.Upgraded(), s.servedByMember()
+	if watches := s.dontFork && !placeholder; upgraded && !watches { // otherwise supervisor.Watch ends it
+		boost.End()
+	}
 	if s.file != "" && !upgraded && !placeholder {
 		if err := s.readable(); err != nil {
 			return err

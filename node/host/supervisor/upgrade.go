@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
+
+	"quorate/internal/base/boost"
 )
 
 // SignalUpgrade asks the watchdog to replace itself and its workers by the binary that now lies
@@ -69,9 +71,15 @@ func (w *watchdog) upgrade(ctx context.Context) error {
 		w.flushLog()
 	}
 	w.noticeUpgrade()
+	w.end(syscall.SIGKILL, func(c *child) bool { return c.Name != "vrrp" }) // on a busy host, even dying takes time
+	boost.Begin()
 	w.end(syscall.SIGKILL, func(*child) bool { return true })
 	shelf, undo := w.bequeathShelf()
-	err = w.onThread(func() error { return syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1", shelf)) })
+	err = w.onThread(func() error {
+		boost.Confine()
+		return syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1", shelf))
+	})
+	boost.End()
 	undo()
 	w.stopping, w.upgrading = false, false
 	w.giveSign()

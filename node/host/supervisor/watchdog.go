@@ -18,6 +18,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"quorate/internal/base/boost"
 	"quorate/internal/program/dropin"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/asynclog"
@@ -210,6 +211,9 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 		return err
 	}
 	defer look.Close()
+	if w.Upgraded && w.Ready != "vrrp" { // no other worker ends a boost that it inherits
+		boost.End()
+	}
 	for _, c := range w.children {
 		if c.idle {
 			continue
@@ -236,6 +240,9 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 		if err != nil {
 			w.later(c, err)
 		}
+	}
+	if w.Upgraded {
+		boost.End()
 	}
 	time.AfterFunc(2*time.Second, shrink) // the workers have started by then
 	look.SetPulse(lookEvery)

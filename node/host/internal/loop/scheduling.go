@@ -7,7 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
-	"strconv"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -15,6 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/base/boost"
+	"quorate/node/host/supervisor"
 )
 
 // scheduling is the scheduling policy applied to this process.
@@ -36,6 +38,8 @@ func (l *Loop) Schedule(want config.Scheduling, spare ...int) {
 	}
 	if want.RTPriority.V > 0 {
 		l.report.SetError("real-time scheduling", nil)
+	} else if supervisor.AfterUpgrade() {
+		boost.End()
 	}
 	text, err := l.sched.apply(want, spare...)
 	if text != "" {
@@ -98,26 +102,20 @@ func (s *scheduling) apply(want config.Scheduling, spare ...int) (string, error)
 	if want.RTPriority.V > 0 {
 		attr.Policy, attr.Priority, attr.Nice = unix.SCHED_RR, uint32(want.RTPriority.V), 0
 	}
-	done := map[int]bool{}
-	for _, tid := range spare {
-		done[tid] = true
+	var refused error
+	err := boost.EachThread(func(tid int) {
+		if refused != nil || slices.Contains(spare, tid) { // after one refusal, the other threads would fail too
+			return
+		}
+		if err := errors.Join(place(tid, &cpus, &attr)...); !errors.Is(err, unix.ESRCH) {
+			refused = err
+		}
+	})
+	if err != nil {
+		return "", fmt.Errorf("cannot list this process's threads: %w", err)
 	}
-	for more := true; more; { // a thread may start another one meanwhile
-		more = false
-		tasks, err := os.ReadDir("/proc/self/task")
-		if err != nil {
-			return "", fmt.Errorf("cannot list this process's threads: %w", err)
-		}
-		for _, task := range tasks {
-			tid, err := strconv.Atoi(task.Name())
-			if err != nil || done[tid] {
-				continue
-			}
-			done[tid], more = true, true
-			if err := errors.Join(place(tid, &cpus, &attr)...); err != nil && !errors.Is(err, unix.ESRCH) {
-				return "", err // the other threads would fail too
-			}
-		}
+	if refused != nil {
+		return "", refused
 	}
 	if want.RTTime.Set || s.used.RTTime.Set {
 		if err := limitRealTime(want.RTTime.V); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
+	"quorate/internal/base/boost"
 	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/supervisor"
 )
@@ -46,6 +47,9 @@ func New() *Spawner {
 	go func() {
 		runtime.LockOSThread()
 		s.Tid = unix.Gettid()
+		if supervisor.AfterUpgrade() {
+			boost.EndThread()
+		}
 		if unix.Unshare(unix.CLONE_FS) == nil { // if this fails, scripts get clusterd's umask
 			s.masks = true
 			own := unix.Umask(0)

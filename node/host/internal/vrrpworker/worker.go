@@ -389,24 +389,24 @@ func (w *worker) Housekeep() {
 }
 
 const (
-	fastAdverts      = 100 * time.Millisecond
 	realTimePriority = 10
-	fastDeadInterval = 750 * time.Millisecond
+	fastTakeover     = 750 * time.Millisecond
+	fastBFD          = 300 * time.Millisecond
 )
 
 // schedulingFor returns the vrrp worker's scheduling. Unless the configuration sets a priority, it
-// selects real-time priority if an advert interval is below fastAdverts, because an ordinary process
-// on a busy host can wait longer than three such intervals. The same applies to short BFD detection
-// times and a short dead_interval.
+// selects real-time priority if three advert intervals are shorter than fastTakeover, because an ordinary
+// process on a busy host can wait that long. The same applies to a short dead_interval and to short BFD
+// detection times.
 func schedulingFor(c *config.Config, clustered bool) config.Scheduling {
 	want := c.Global.VRRPSched
-	if !want.Nice.Set && !want.RTPriority.Set && (loop.ShortestInterval(c, time.Hour) < fastAdverts ||
+	if !want.Nice.Set && !want.RTPriority.Set && (3*loop.ShortestInterval(c, time.Hour) < fastTakeover ||
 		clustered && slices.ContainsFunc(c.Instances, func(i *config.Instance) bool {
 			d := c.Timing(i).DeadInterval
-			return d > 0 && d < fastDeadInterval
+			return d > 0 && d < fastTakeover
 		}) ||
 		slices.ContainsFunc(append(bfd.ForBGP(c.Cluster.BGP), c.BFDs...), func(b *config.BFD) bool {
-			return b.MinTX.V*time.Duration(b.Multiplier.V) < 3*fastAdverts
+			return b.MinTX.V*time.Duration(b.Multiplier.V) < fastBFD
 		})) {
 		want.RTPriority.V = realTimePriority
 	}

@@ -180,7 +180,7 @@ func TestRefuseInterfaces(t *testing.T) {
 	}
 }
 
-// Adverts more frequent than ten a second are sent in real time, unless the file says otherwise.
+// Adverts more frequent than four a second are sent in real time, unless the file says otherwise.
 func TestHurried(t *testing.T) {
 	val := func(n int) config.Value[int] { return config.Value[int]{V: n, Set: true} }
 	for _, tt := range []struct {
@@ -188,7 +188,8 @@ func TestHurried(t *testing.T) {
 		intervals []time.Duration
 		want      string
 	}{
-		{config.Scheduling{}, []time.Duration{100 * time.Millisecond}, "normal priority"},
+		{config.Scheduling{}, []time.Duration{250 * time.Millisecond}, "normal priority"},
+		{config.Scheduling{}, []time.Duration{200 * time.Millisecond}, "real-time priority 10 (SCHED_RR)"},
 		{config.Scheduling{}, []time.Duration{time.Second, 50 * time.Millisecond}, "real-time priority 10 (SCHED_RR)"},
 		{config.Scheduling{RTPriority: val(3)}, []time.Duration{50 * time.Millisecond}, "real-time priority 3 (SCHED_RR)"},
 		{config.Scheduling{Nice: val(0)}, []time.Duration{50 * time.Millisecond}, "normal priority"},
