@@ -100,7 +100,7 @@ func (h *hosts) must(host, command string) string {
 	h.Logf("%5.1f s  %s# %s", time.Since(began).Seconds(), host, command)
 	if err != nil {
 		log, _ := h.try(host, "journalctl --no-pager -n 40")
-		h.Fatalf("%v\n%s\n---- the journal\n%s", err, out, log)
+		h.Fatalf("the journal:\n%s\n---- %s# %s: %v\n%s", log, host, command, err, out) // a report keeps the last lines
 	}
 	if token := joinToken.FindString(out); token != "" {
 		h.token = token

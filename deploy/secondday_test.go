@@ -91,6 +91,7 @@ func (d *day) firstDay() {
 	if !d.converted {
 		d.must("d1", "clusterctl wait --for=healthy && sed /@d3/d /usr/share/doc/quorate/examples/nginx.conf "+
 			">nginx.conf && clusterctl push nginx.conf --watch 0 >out 2>&1 && grep ', 0 warnings' out")
+		d.must("d1", "timeout 10 sh -c \"until chrt -p $(pgrep -f '^clusterd: vrrp') | grep SCHED_RR; do sleep 0.2; done\"")
 	}
 	d.verify()
 }
@@ -98,7 +99,8 @@ func (d *day) firstDay() {
 // prepareImage gives a fresh host what the site's image has. On a converted site, that includes keepalived's
 // file of the first day.
 func (d *day) prepareImage(x *director) {
-	d.must(x.name(), fmt.Sprintf("bash distro.sh setup %s && bash day.sh nginx %d", x.format, x.n))
+	d.must(x.name(), fmt.Sprintf("bash distro.sh setup %s && bash day.sh real-time && bash day.sh nginx %d",
+		x.format, x.n))
 	if d.converted {
 		d.must(x.name(), fmt.Sprintf("bash road.sh serve && bash road.sh write %d secret false", 102-x.n))
 	}
@@ -266,7 +268,13 @@ func (d *day) lossless(f func()) {
 	d.must("client", "bash day.sh begin "+d.vip)
 	f()
 	d.awaitTrueStatus()
-	d.must("client", fmt.Sprint("bash pair.sh end ", owner.n))
+	if answers, err := d.try("client", fmt.Sprint("bash pair.sh end ", owner.n)); err != nil {
+		for _, x := range d.pair {
+			log, _ := d.try(x.name(), "journalctl --no-pager -o short-precise -u clusterd | grep process=vrrp | tail -12")
+			d.Logf("---- %s\n%s", x.name(), log)
+		}
+		d.Fatalf("%s did not give every answer: %v\n%s", owner.name(), err, answers)
+	}
 }
 
 func (d *day) await(limit time.Duration, check func() error) {

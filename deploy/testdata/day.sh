@@ -6,6 +6,12 @@ nginx) # PAGE
 	echo "$2" >/var/www/html/index.html
 	systemctl enable --now nginx
 	;;
+real-time) # A real host grants it by the unit's LimitRTPRIO, which systemd cannot raise without CAP_SYS_RESOURCE.
+	if ! ulimit -r 99 2>/dev/null; then
+		mkdir -p /etc/systemd/system/clusterd.service.d
+		printf '[Service]\nCapabilityBoundingSet=CAP_SYS_NICE\n' >/etc/systemd/system/clusterd.service.d/real-time.conf
+	fi
+	;;
 name) # HOSTNAME
 	echo "$2" >/etc/hostname
 	hostname "$2"
