@@ -47,21 +47,27 @@ func (s *graySite) fillConntrack(d string) (end func()) {
 }
 
 // The owner's full table drops new clients, pings and its successor's adverts. The successor must keep the
-// VIP all the same. With "heal off" the VIP moves only once the table also drops the owner's own adverts.
+// VIP all the same. With "heal off" the VIP moves only once the table also drops the owner's own adverts. By
+// chance, it may do that to one instance of the sync group alone.
 func TestFullConntrackTable(t *testing.T) {
 	for _, c := range []struct {
 		name, cluster string
 		buckets       int
-	}{{"heal", "", 65536}, {"mute", " heal off\n", 512}} {
+		evict         string // a command that follows the start of the fault
+	}{
+		{"heal", "", 65536, "true"},
+		{"mute", " heal off\n", 512, "true"},
+		{"half-mute", "", 65536, "iptables-legacy -A OUTPUT -o eth0 -p 112 -j DROP"},
+	} {
 		t.Run(c.name, func(t *testing.T) {
 			if inOwnGuest(t, fmt.Sprintf(smallConntrack, c.buckets)) {
-				newGraySite(newWorld(t), true, pair...).playFullTable(c.cluster)
+				newGraySite(newWorld(t), true, pair...).playFullTable(c.cluster, c.evict)
 			}
 		})
 	}
 }
 
-func (s *graySite) playFullTable(cluster string) {
+func (s *graySite) playFullTable(cluster, evict string) {
 	for _, d := range pair { // a stateful firewall turns connection tracking on
 		s.sh(d, "iptables-legacy -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT")
 	}
@@ -69,6 +75,7 @@ func (s *graySite) playFullTable(cluster string) {
 	s.keepFetching()
 	before, began := s.takeovers(), time.Now()
 	empty := s.fillConntrack("d1")
+	s.sh("d1", evict)
 	s.Logf("the client is served again after %v", s.servedWithin(time.Minute, began))
 	s.owned(7*time.Second, "d2", vip, pair...) // later, an advert may pass by chance
 	s.servedWithin(5*time.Second, time.Now())
@@ -84,6 +91,7 @@ func (s *graySite) playFullTable(cluster string) {
 	}
 
 	empty()
+	s.sh("d1", "iptables-legacy -F OUTPUT")
 	if cluster == "" { // the override would end by itself, but only a minute later
 		s.ctl("d2", "failover", "--undo", "VI_1")
 	}

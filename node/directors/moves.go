@@ -79,6 +79,9 @@ func refuse(todo, format string, args ...any) error {
 // instance, its sync group or one of its addresses.
 func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, error) {
 	in, owner, err := d.owned(name)
+	if other := d.heardInstead(in); other != "" {
+		in, owner, err = d.owned(other)
+	}
 	if err = cmp.Or(d.checkPinned(in, owner.node), err); err != nil {
 		return nil, nil, err
 	}
@@ -288,6 +291,21 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 		}
 	}
 	return instance, owner, nil
+}
+
+// heardInstead returns another instance of the sync group if the backups hear its owner and none hears that of this
+// one, or "". A group whose owner is cut off from one network can only be moved by way of another.
+func (d All) heardInstead(instance string) (other string) {
+	for _, x := range d.List {
+		switch in := d.instance(x.Name, instance); {
+		case in == nil || in.State != vrrp.Backup.String():
+		case in.Master.IsValid():
+			return ""
+		default:
+			other = cmp.Or(other, x.status().HeardInGroup(*in))
+		}
+	}
+	return other
 }
 
 // fit says why a director cannot take an instance from its owner.

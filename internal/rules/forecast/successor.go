@@ -99,6 +99,16 @@ func Shortfall(d, than Director, instance string) string {
 	return ""
 }
 
+// HeardInGroup returns the first instance of a sync group for which this backup hears an owner, or "".
+func (d Director) HeardInGroup(in node.InstanceStatus) string {
+	for _, m := range d.Group(in) {
+		if m.State == vrrp.Backup.String() && m.Master.IsValid() {
+			return m.Name
+		}
+	}
+	return ""
+}
+
 // hasIPVS relies on the conditions, because earlier releases do not report their fitness.
 func (d Director) hasIPVS() bool {
 	isMissing := func(c node.Condition) bool { return c.Kind == node.EventIPVSMissing }

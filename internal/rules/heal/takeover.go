@@ -79,7 +79,14 @@ func (m *Machine) mayReplace(u *unit, owner Heard) bool {
 	if ordered || !forecast.Yields(*theirs) || owner.Local || m.own.Local {
 		return false
 	}
-	return isSuccessor(m.own, owner, u.name(), u.wasSynced) && (u.unfitAt == 0 || m.now-u.unfitAt >= recoveredFor)
+	return isSuccessor(m.own, owner, m.heardInstance(u), u.wasSynced) &&
+		(u.unfitAt == 0 || m.now-u.unfitAt >= recoveredFor)
+}
+
+// heardInstance returns the instance by which the unit's backups are judged. The owner's fault may drop the adverts
+// of the others, which must not make every backup count as deaf.
+func (m *Machine) heardInstance(u *unit) string {
+	return cmp.Or(m.own.status().HeardInGroup(u.instances[0]), u.name())
 }
 
 // isSuccessor reports whether a backup has no bar, not even a fault that the owner shares, and is known to
@@ -98,12 +105,12 @@ func isSuccessor(backup, owner Heard, instance string, wasSynced bool) bool {
 func (m *Machine) turn(u *unit, owner Heard) int {
 	var backups []forecast.Director
 	for _, h := range m.witnesses(u) {
-		if isSuccessor(h, owner, u.name(), true) {
+		if isSuccessor(h, owner, m.heardInstance(u), true) {
 			backups = append(backups, h.candidate(m.orders))
 		}
 	}
 	slices.SortFunc(backups, func(a, b forecast.Director) int { return strings.Compare(a.Name, b.Name) }) // the same on all
-	line := forecast.Successors(owner.candidate(m.orders), backups, u.name())
+	line := forecast.Successors(owner.candidate(m.orders), backups, m.heardInstance(u))
 	return max(0, slices.IndexFunc(line, func(s forecast.Successor) bool { return s.Name == m.own.Name }))
 }
 
