@@ -18,6 +18,10 @@ import (
 // wake-up, and take turns among the interfaces.
 const routineEvery = 900 * time.Millisecond
 
+// takeoverTraffic is for how long after a takeover the checks are half as frequent. The announcements, the probes that
+// follow them and the kernel's requests for the dead owner then use up much of a switch's ARP limit.
+const takeoverTraffic = 6 * time.Second
+
 // neighbours is the director's part of package isolation.
 type neighbours struct {
 	monitor   isolation.Monitor
@@ -170,6 +174,9 @@ func (i *instance) checkRoutinely(e *Elector) {
 		return
 	}
 	n.routineAt = e.now + routineEvery
+	if i.isolated.met != 0 && e.now-i.m.Since() < takeoverTraffic {
+		n.routineAt += routineEvery
+	}
 	if owners := e.watchingOwners(); len(owners) > 0 {
 		n.turn++
 		owners[n.turn%len(owners)].checkLink(e)
