@@ -83,7 +83,8 @@ func ownerEvidence(u *unit, owner Heard) (e evidence) {
 }
 
 // probeEvidence returns a service that has worked before, and that now fails this director's probes. It is certain
-// only if no other director reaches it, and no client does.
+// only if no other director reaches it, and no client does. Any backup's probes can make it certain. Otherwise the VIP
+// would go to the one whose probes happen to be due first.
 func (m *Machine) probeEvidence(u *unit, owner Heard) evidence {
 	p := m.suspect(u)
 	if p.Result == "" || p.Misdelivered {
@@ -92,19 +93,23 @@ func (m *Machine) probeEvidence(u *unit, owner Heard) evidence {
 	e := evidence{finding: p.Service.String(), peer: u.instanceOf(p.Service.Addr()).Master,
 		text: "test connections to " + p.Service.String() + " failed while " + owner.Name + " was the owner"}
 	var results []fitness.ProbeResult
+	var certainAt time.Duration
 	misdelivered := false
 	for _, h := range m.witnesses(u) {
 		for _, o := range h.Probes {
-			if o.Service == p.Service {
-				results, misdelivered = append(results, o.Result), misdelivered || o.Misdelivered
+			if o.Service != p.Service {
+				continue
+			}
+			results, misdelivered = append(results, o.Result), misdelivered || o.Misdelivered
+			if o.Failures >= certainAfter && (h.Name == m.own.Name || o.Worked) {
+				certainAt = max(certainAt, h.instant(o.Time))
 			}
 		}
 	}
-	clients := owner.clients(p.Service)
-	disputed := misdelivered || serving.Verdict(clients, results...) != fitness.Down
-	at, took := m.own.instant(p.Time), owner.instant(owner.status().Instance(u.name()).Since)
-	if p.Failures >= certainAfter && !disputed && at >= took+u.settle() {
-		e.seenAt = at
+	disputed := misdelivered || serving.Verdict(owner.clients(p.Service), results...) != fitness.Down
+	took := owner.instant(owner.status().Instance(u.name()).Since)
+	if !disputed && certainAt != 0 && certainAt >= took+u.settle() {
+		e.seenAt = certainAt
 	}
 	return e
 }

@@ -16,8 +16,9 @@ const (
 	// recoveredFor is for how long a backup must have been without a finding. When a fault that all directors share
 	// ends, the owner may be the last to notice.
 	recoveredFor = 15 * time.Second
-	// turnEvery is how much longer a backup waits for each one that a drain would choose before it.
-	turnEvery = 2500 * time.Millisecond
+	// A backup waits a turn longer for each one that a drain would choose before it. The turn must outlast the
+	// difference between two backups' proofs. The owner confirms a fault of its link far more often than any other.
+	linkTurn, hostTurn = 2500 * time.Millisecond, 7 * time.Second
 	// lossPatience is for how long after its last report a backup waits for an owner that loses packets.
 	lossPatience = time.Minute
 )
@@ -54,7 +55,11 @@ func (m *Machine) takeOver(u *unit, replaced bool) (testing bool) {
 		u.confirmedAt = 0
 		return true
 	}
-	if u.confirmedAt = cmp.Or(u.confirmedAt, m.now); m.now >= u.confirmedAt+time.Duration(m.turn(u, owner))*turnEvery {
+	turn := hostTurn
+	if fitness.OfLink(e.finding) {
+		turn = linkTurn
+	}
+	if u.confirmedAt = cmp.Or(u.confirmedAt, m.now); m.now >= u.confirmedAt+time.Duration(m.turn(u, owner))*turn {
 		m.orders, m.changed = orders, true
 	}
 	return true
