@@ -228,7 +228,7 @@ func TestHealingTimes(t *testing.T) {
 			t.Errorf("-schedule %d: the old owner still reports %+v", seed, old.paths().m.Conditions())
 		}
 		best := r.hosts[slices.IndexFunc(r.hosts, func(h *grayHost) bool { return h != old })] // by priority
-		if r.owner() != best && fault != fitness.Loss { // then the owner's reports reach the backups by chance
+		if r.owner() != best && fault != fitness.Loss {                                        // then the owner's reports reach the backups by chance
 			t.Errorf("-schedule %d: %s moves the VIP to %s, and not to %s", seed, fault, r.owner().Name, best.Name)
 		}
 		if late := r.movedAt - f.from - grayLimits[fault]; late > 0 {

@@ -22,9 +22,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/base/boost"
 	"quorate/internal/base/buildinfo"
 	"quorate/internal/base/manpage"
-	"quorate/internal/base/boost"
 	"quorate/internal/base/memcap"
 	"quorate/internal/base/sibling"
 	"quorate/internal/program/dropin"
