@@ -11,6 +11,7 @@ import (
 	"quorate/cluster/rollout"
 	"quorate/node"
 	"quorate/node/host/supervisor"
+	"quorate/vrrp"
 )
 
 // fromWorker routes a message from the vrrp or checker worker.
@@ -26,6 +27,8 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 	case vrrp && m.Want != nil:
 		s.leases.Want(*m.Want)
 		return
+	case vrrp && isForeignRouter(m.Entry) && s.cfg.Standalone == nil:
+		go s.locator.Identify(ctx, m.Entry.Facts.Peer)
 	case vrrp && m.Kind == supervisor.KindHello:
 		s.leases.Begun()
 		s.connsync.RepeatFitness()
@@ -105,4 +108,9 @@ func (s *Server) fromPeer(from cluster.Member, topic string, data []byte) bool {
 		return false
 	}
 	return true
+}
+
+// isForeignRouter reports whether an event says that a router's adverts are ignored because it is no member.
+func isForeignRouter(e *node.Entry) bool {
+	return e != nil && e.Event == node.EventVRRPConflict && e.Reason == vrrp.RejectStranger.String()
 }

@@ -226,9 +226,16 @@ func TestRenumberedOwnerServes(t *testing.T) {
 	owner := w.owned(10*time.Second, hosts[0], vip, hosts...)
 	w.bootWith(map[string]string{owner: "192.168.2.31"}, hosts...)
 	w.owned(10*time.Second, owner, vip, hosts...)
+	booted := time.Now()
 	w.bootWith(addresses, hosts[1:]...)
 	w.ready(hosts[1], hosts[1:]...)
 	w.steady(5*time.Second, owner, vip, hosts...)
+	adverts, _ := w.traffic()
+	for _, a := range adverts {
+		if a.at.After(booted) && a.mac != w.mac(owner) {
+			t.Fatalf("%s was a second owner %v after its boot began", a.mac, a.at.Sub(booted))
+		}
+	}
 	w.follow(owner, "port.address")
 	w.comesToBeHealthy(hosts...)
 }

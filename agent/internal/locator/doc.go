@@ -20,5 +20,6 @@
 //
 // The store announces a new address, but needs a quorum for that. Until the member list has the address, a moved
 // director tells the others directly. It finds those that have moved too at the addresses that the operator gives, that
-// send adverts, or that other members know.
+// send adverts, or that other members know. A director that rejects a stranger's adverts while a member has no stream
+// asks that stranger at once.
 package locator

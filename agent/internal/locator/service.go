@@ -33,6 +33,8 @@ type Service struct {
 	contact  atomic.Bool   // see HasContact
 	surveyed chan struct{} // closed when the store need not wait for the first survey
 
+	identifying sync.Mutex // held by the one running Identify
+
 	surveying sync.Mutex // serialises surveys, and guards misses
 	misses    int        // surveys in a row that found no original
 
