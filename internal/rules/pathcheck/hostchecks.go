@@ -80,7 +80,7 @@ func (m *Machine) startHostChecks() {
 		h.hasten, h.hastenFrom, h.dueAt = false, m.now+max(examineAgain, examineShare*h.cost()), m.now
 		m.watch.glance()
 	}
-	if m.now >= h.dueAt || h.awaited {
+	if m.now >= h.dueAt || h.awaited || slices.ContainsFunc(m.watch.failures, m.mayBeBan) {
 		m.examine()
 	}
 }

@@ -124,11 +124,6 @@ func (m *Machine) judge() {
 	}
 }
 
-// isAlarm reports whether a failure is that of a crowd, which needs no second witness to be reported as critical.
-func isAlarm(f clients.Failure) bool {
-	return f.Need == clients.Connect && f.Known >= clients.Crowd && f.KnownLast-f.KnownSince >= lasting
-}
-
 // unexplained returns the lasting failures of known clients that no symptom explains. Alarms come first.
 func (m *Machine) unexplained() []clients.Failure {
 	var alarms, notes []clients.Failure
@@ -136,7 +131,7 @@ func (m *Machine) unexplained() []clients.Failure {
 		explains := func(s symptom) bool { return s.standing == harmful && s.scope.Has(f.Client) }
 		switch {
 		case f.KnownLast-f.KnownSince < lasting || slices.ContainsFunc(m.symptoms, explains):
-		case isAlarm(f):
+		case m.isAlarm(f):
 			alarms = append(alarms, f)
 		default:
 			notes = append(notes, f)

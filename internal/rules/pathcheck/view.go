@@ -152,14 +152,14 @@ func (m *Machine) failureCondition(f clients.Failure) node.Condition {
 	what := [...]string{clients.Connect: "cannot connect", clients.Reply: "get no replies",
 		clients.Large: "get no large replies"}[f.Need]
 	c := node.Condition{Kind: node.EventPathFinding, Subject: f.Service.String(), Case: fitness.Clients,
-		Critical: isAlarm(f), Remark: !isAlarm(f), SinceAt: f.KnownSince,
+		Critical: m.isAlarm(f), Remark: !m.isAlarm(f), SinceAt: f.KnownSince,
 		Text: who + " that used to be served " + what + ", and it is unknown whether the cause is on the directors",
 		Todo: "check the service's program, the firewall's rules and bans, and the route of the replies: " +
 			"clusterctl doctor --all"}
 	if m.site.vips[f.Service.Addr()].bypassed {
 		c.Todo += ". On each real server, run clusterctl doctor --vip " + shellescape.Quote(f.Service.String())
 	}
-	if isAlarm(f) && len(m.peers.members) > 0 {
+	if m.isAlarm(f) && len(m.peers.members) > 0 {
 		c.Todo += ". If that finds nothing, try another owner: clusterctl failover " +
 			shellescape.Quote(f.Service.Addr().String())
 	}

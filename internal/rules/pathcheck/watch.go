@@ -141,7 +141,7 @@ func (m *Machine) clientState(service netip.AddrPort) fitness.ClientState {
 	var stalled, begins, crowd bool
 	for _, f := range m.watch.failures {
 		if f.Service == service && f.Need == clients.Connect {
-			stalled, crowd = stalled || !f.Young, crowd || isAlarm(f)
+			stalled, crowd = stalled || !f.Young, crowd || m.isAlarm(f)
 			begins = begins || f.Known > 0 && m.now-f.KnownSince < doubtFor
 		}
 	}
