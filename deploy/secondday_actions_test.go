@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"quorate/api/health"
 )
 
 // action is a task of an administrator, done with the manual's commands.
@@ -160,10 +158,10 @@ func (d *day) renumberBoth(first *director) {
 	d.await(time.Minute, func() error { // a host that hears no adverts must be told where the other one is
 		for _, x := range d.pair {
 			st, _ := d.status(x.name())
-			if slices.ContainsFunc(st.Problems, func(p health.Problem) bool {
-				return p.Code == "member.moved" && len(p.Remedies) > 0
-			}) {
-				d.followAdvice(x.name(), "member.moved", x.name())
+			for _, p := range st.Problems {
+				if other := d.other(x).name(); p.Code == "member.moved" {
+					d.runRemedies(p, other, other)
+				}
 			}
 		}
 		_, err := d.try(first.name(), "clusterctl wait --for=quorum --timeout 5s")

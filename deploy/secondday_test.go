@@ -223,7 +223,13 @@ func (d *day) followAdvice(host, kind, on string) {
 		}
 		return fmt.Errorf("%s has no remedy for %s: %v, %+v", host, kind, err, st.Problems)
 	})
-	for _, r := range found.Remedies {
+	d.runRemedies(found, host, on)
+}
+
+// runRemedies runs the remedies of a problem on a host. on is how they must name the host.
+func (d *day) runRemedies(p health.Problem, host, on string) {
+	d.Helper()
+	for _, r := range p.Remedies {
 		if r.On != on {
 			d.Fatalf("the remedy %q is for %s, want %s", r.Command, r.On, on)
 		}
