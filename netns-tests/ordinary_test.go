@@ -53,7 +53,9 @@ func playOrdinaryHosts(t *testing.T, lvs bool, chosen func(name string) bool) {
 		}
 		run("harmless", func(s *graySite) {
 			s.playChanges(slices.Concat(h.changes, ordinaryChanges), lastChangeWatch)
+			s.stopFetching() // drain would warn that it breaks a request in progress
 			s.prints("d1", "drain d1 --yes", 0, "done after", "!warning")
+			s.keepFetching()
 			s.check(s.director("d1").Upgrade(s.ctx))
 			s.prints("d1", "undrain d1", 0)
 			s.owned(30*time.Second, "d1", vip, pair...)
