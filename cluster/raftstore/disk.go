@@ -86,6 +86,8 @@ type walDisk struct {
 
 	mu sync.Mutex // one call at a time writes to the log
 	w  *wal.WAL
+	// changeAt is the index of the last change of the member list, until its commit is on stable storage.
+	changeAt uint64
 }
 
 // OpenDisk returns the disk below dir, which Bootstrap or InitMember has prepared, built on etcd's
@@ -194,16 +196,36 @@ func (d *walDisk) Load() (Loaded, error) {
 		return l, fmt.Errorf("the raft log in %s has no record of the first snapshot. %s", walDir, remedy)
 	}
 	d.w, l.Self, l.HardState, l.Entries = w, m.Self, hs, ents
+	d.noteChanges(hs, ents)
 	return l, nil
 }
 
+// Append also syncs a commit index that may cover a change of the member list. Otherwise a crash would bring back a
+// member's old key or address, and without the new one this member may never reach a leader that could correct it.
 func (d *walDisk) Append(hs *raftpb.HardState, ents []*raftpb.Entry) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.w.Save(hs, ents); err != nil {
+	err := d.w.Save(hs, ents) // it syncs if there are entries
+	if err == nil && len(ents) == 0 && d.changeAt != 0 {
+		err = d.w.Sync()
+	}
+	if err != nil {
 		return d.named(walSubdir, err)
 	}
+	d.noteChanges(hs, ents)
 	return nil
+}
+
+// noteChanges updates changeAt from what has been written.
+func (d *walDisk) noteChanges(hs *raftpb.HardState, ents []*raftpb.Entry) {
+	for _, e := range ents {
+		if e.GetType() != raftpb.EntryNormal {
+			d.changeAt = e.GetIndex()
+		}
+	}
+	if hs.GetCommit() >= d.changeAt {
+		d.changeAt = 0
+	}
 }
 
 // named adds which file could not be written to errors that do not say so.
