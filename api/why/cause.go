@@ -134,11 +134,7 @@ func (p *past) causeOf(e, t node.Entry, old string) (c problem.Cause, text strin
 	case e.Event == node.EventHostUncleanStop:
 		is(problem.Killed)
 	case e.Event == node.EventClusterNoQuorum && p.reachedNobody(t.Node, t) != p.reachedNobody(old, t):
-		if c.Director, c.Peer = old, t.Node; p.reachedNobody(t.Node, t) {
-			c.Director, c.Peer = t.Node, old
-		}
-		is(problem.Partition)
-		text = "no host answered " + c.Director + " on the VIP's network, as behind a blocked switch port"
+		c, text = p.blockedPort(t, old)
 	case e.Event == node.EventClusterNoQuorum && e.Node == t.Node:
 		is(problem.Partition)
 		c.Peer, text = old, "the network cut it off from "+old+", which kept running"

@@ -23,6 +23,13 @@ func TestCauseFromFacts(t *testing.T) {
 63 d1 VI_1 vrrp.master BACKUP>MASTER preempt 4 priority 150 > 140 from 10.0.0.2
 63 d2 VI_1 vrrp.backup MASTER>BACKUP higher-priority 5 priority 150 > 140 from 10.0.0.1`,
 			vrrp.Facts{Theirs: 110, Ours: 140}, problem.Undrain},
+		"the second owner has booted behind a blocked port": {`0 d2 VI_1 vrrp.master BACKUP>MASTER master-down 1 no advert from any router for 3.6s
+60 d1 VI_1 vrrp.backup INIT>BACKUP startup 2 -
+63 d1 VI_1 vrrp.master BACKUP>MASTER master-down 3 no advert from any router for 3s
+63.1 d1 VI_1 vrrp.isolated - - 4 no host answers this director
+67 d1 VI_1 vrrp.backup MASTER>BACKUP isolated 5 it left the VIPs to 10.0.0.2
+67.1 d2 VI_1 vrrp.lower-priority - - 6 d1 was also owner and has stepped down`,
+			vrrp.Facts{}, problem.Partition},
 		"the peer has another VRID": {`0 d2 VI_1 vrrp.backup INIT>BACKUP startup 1 -
 60 d2 VI_1 vrrp.master BACKUP>MASTER master-down 2 no advert from 10.9.0.1 for 3.6s
 60.2 d2 VI_1 vrrp.claimed - - 3 address conflict`,

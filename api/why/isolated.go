@@ -1,8 +1,10 @@
 package why
 
 import (
+	"slices"
 	"time"
 
+	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/vrrp"
 )
@@ -45,4 +47,32 @@ func (p *past) otherFault(t node.Entry, old string, from, to time.Time) bool {
 		onEitherOwner := e.Node == old || e.Node == t.Node
 		return ofHost && onEitherOwner || ofOthers && e.Node != t.Node
 	}) != nil
+}
+
+// reachedNobody reports whether a director has found that no host answers it, around the takeover t.
+func (p *past) reachedNobody(director string, t node.Entry) bool {
+	return slices.ContainsFunc(p.whole, func(e node.Entry) bool {
+		begins := e.Event == node.EventVRRPIsolated && e.To != "over"
+		near := e.Time.Sub(t.Time).Abs() < noticeSpan
+		return begins && near && e.Node == director && e.Instance == t.Instance
+	})
+}
+
+// ownedThroughout reports whether the director of the takeover t gave the VIP up again because it had been isolated,
+// while old was not isolated and did not change its state.
+func (p *past) ownedThroughout(old string, t node.Entry) bool {
+	next := find(p.whole, func(e node.Entry) bool {
+		onEitherOwner := e.Node == old || e.Node == t.Node
+		return isState(e) && onEitherOwner && e.Instance == t.Instance && e.Time.After(t.Time)
+	})
+	return next != nil && next.Node == t.Node && next.Reason == "isolated" && !p.reachedNobody(old, t)
+}
+
+// blockedPort explains the takeover t from old, if exactly one of the two has reached nobody.
+func (p *past) blockedPort(t node.Entry, old string) (problem.Cause, string) {
+	c := problem.Cause{Director: old, Peer: t.Node, Reasons: []problem.Reason{problem.Partition}}
+	if p.reachedNobody(t.Node, t) {
+		c.Director, c.Peer = t.Node, old
+	}
+	return c, "no host answered " + c.Director + " on the VIP's network, as behind a blocked switch port"
 }

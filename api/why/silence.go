@@ -260,6 +260,8 @@ func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 	case lossy != "" && p.livedOn(old, t):
 		c.Reasons = []problem.Reason{problem.Partition}
 		return c, fmt.Sprintf("%s missed the adverts of %s while %s reported packet loss", t.Node, old, lossy)
+	case p.reachedNobody(t.Node, t) && p.ownedThroughout(old, t):
+		return p.blockedPort(t, old)
 	case p.livedOn(old, t):
 		c.Reasons = []problem.Reason{problem.Partition, problem.Firewall, problem.SendFailed, problem.Stalled}
 		return c, fmt.Sprintf("%[2]s stopped receiving adverts from %[1]s, although %[1]s is still up. "+
@@ -282,15 +284,6 @@ func (p *past) guess(t node.Entry, old string) (problem.Cause, string) {
 		c.Reasons = append(c.Reasons, problem.Killed)
 	}
 	return c, "adverts from " + old + " stopped: " + p.whyMissing(old)
-}
-
-// reachedNobody reports whether a director has found that no host answers it, around the takeover t.
-func (p *past) reachedNobody(director string, t node.Entry) bool {
-	return slices.ContainsFunc(p.whole, func(e node.Entry) bool {
-		begins := e.Event == node.EventVRRPIsolated && e.To != "over"
-		near := e.Time.Sub(t.Time).Abs() < noticeSpan
-		return begins && near && e.Node == director && e.Instance == t.Instance
-	})
 }
 
 // losingPackets names those of some directors that had an open finding of packet loss at an instant.
