@@ -104,11 +104,12 @@ func (p *Push) mustQueue() bool {
 func (p *Push) plan(directors []Progress) {
 	p.waves, p.away = nil, nil
 	var list []Progress
+	takerIsAway := false // it may return at any moment, and must still come last
 	for _, d := range directors {
 		switch {
 		case d.State == Silent && !slices.Contains(p.agreed, d.Member):
 		case d.State == Silent:
-			p.away = append(p.away, d.Member)
+			p.away, takerIsAway = append(p.away, d.Member), takerIsAway || d.Takes
 			p.emit(Moved{d})
 		default:
 			list = append(list, d)
@@ -128,7 +129,7 @@ func (p *Push) plan(directors []Progress) {
 				wave = append(wave, d.Member)
 			}
 		}
-		if len(wave) > n && len(wave) < len(list) {
+		if len(wave) > n && (len(wave) < len(list) || takerIsAway) {
 			p.waves = append(p.waves, slices.Clone(wave))
 		}
 	}
