@@ -398,7 +398,7 @@ func cutOff(st *api.NodeStatus) string {
 		return "cannot reach the cluster leader"
 	}
 	for _, x := range st.Store.Refused {
-		if x.Member != "" {
+		if x.Member != "" && !x.Late { // late messages stay listed after the director is back in sync
 			return "rejects messages from " + x.Member + ": " + x.Reason
 		}
 	}
