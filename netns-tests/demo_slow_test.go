@@ -18,6 +18,9 @@ import (
 // times as long as they run, on any machine. It never starts the demo.
 const starvedKernel = `for i in 1 2 3 4; do timeout --foreground 30 nice sh -c 'while :; do :; done' & done; wait`
 
+// bootedKernel begins a stand-in for linux.uml that got as far as its first process.
+const bootedKernel = `for arg; do case $arg in QUORATE_DIR=*) : >"${arg#*=}/booted";; esac; done; `
+
 // demoWithKernel prepares "clusterctl demo" with a shell script as the guest's kernel. It runs in a user
 // namespace, where the host's IPVS is out of reach.
 func demoWithKernel(t *testing.T, estimate time.Duration, kernel string, args ...string) *exec.Cmd {
@@ -49,10 +52,29 @@ func TestDemoLeavesSlowGuest(t *testing.T) {
 	}
 }
 
+// panickingKernel stands in for a linux.uml that cannot run processes on the host's CPU.
+const panickingKernel = `echo 'Kernel panic - not syncing: ptrace set fp regs failed'; exit 134`
+
+func TestDemoLeavesGuestThatDoesNotBoot(t *testing.T) {
+	out, err := demoWithKernel(t, 20*time.Second, panickingKernel).CombinedOutput()
+	want := regexp.MustCompile(`(?s)did not boot.*Kernel panic.*\nlevel      vip \([^\n]*uml did not start.*\nresult     ok`)
+	if err != nil || !want.Match(out) || strings.Contains(string(out), "--level uml") {
+		t.Errorf("%v; want %s, and no flag that was not given, in:\n%s", err, want, out)
+	}
+}
+
+func TestDemoFailsWithoutRequestedGuest(t *testing.T) {
+	out, err := demoWithKernel(t, time.Second, panickingKernel, "--level", "uml").CombinedOutput()
+	want := regexp.MustCompile(`--level uml: .*did not boot.*Kernel panic.*\n$`)
+	if err == nil || !want.Match(out) {
+		t.Errorf("%v; want a failure and %s in:\n%s", err, want, out)
+	}
+}
+
 func TestDemoKeepsExplicitLevel(t *testing.T) {
 	// The guest outlasts the warning, and then fails.
 	warned := filepath.Join(t.TempDir(), "warned")
-	kernel := "(" + starvedKernel + ") &\nwhile kill -0 $! && [ ! -e '" + warned + "' ]; do sleep 0.1; done"
+	kernel := bootedKernel + "(" + starvedKernel + ") &\nwhile kill -0 $! && [ ! -e '" + warned + "' ]; do sleep 0.1; done"
 	cmd := demoWithKernel(t, 5*time.Second, kernel, "--level", "uml")
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {

@@ -46,16 +46,21 @@ func (l outcomeLock) takeForGuest() bool { return !errors.Is(os.Mkdir(string(l),
 
 func (l outcomeLock) release() { _ = os.Remove(string(l)) } // it may not have been taken
 
-// runGuestOrVIP runs the demo in a guest. If the user left the level open and the guest is too slow, it
-// starts again without one.
+// runGuestOrVIP runs the demo in a guest. If the user left the level open and the guest does not start or is
+// too slow, it starts again without one.
 func runGuestOrVIP(ctx context.Context, o Options, why string) error {
-	err := runGuest(ctx, o, why, o.Level == Auto && !o.ECMP)
+	const again = "The demo starts again at level vip, which shows the failover without load balancing."
+	mayFallBack := o.Level == Auto && !o.ECMP
+	err := runGuest(ctx, o, why, mayFallBack)
+	if mayFallBack && errors.Is(err, uml.ErrUnavailable) {
+		_, _ = fmt.Fprintf(o.Out, "%v\n%s\n\n", err, again)
+		return o.runAt(ctx, VIP, why+"; uml did not start")
+	}
 	slow, ok := errors.AsType[*slowGuestError](err)
 	if !ok {
 		return err
 	}
-	_, _ = fmt.Fprintf(o.Out, "\nThis machine is too busy: %v.\nThe guest was stopped. The demo starts again at "+
-		"level vip, which shows the failover without load balancing.\n\n", slow)
+	_, _ = fmt.Fprintf(o.Out, "\nThis machine is too busy: %v.\nThe guest was stopped. %s\n\n", slow, again)
 	if err := setAsideGuestFiles(o.Keep); err != nil {
 		return err
 	}
@@ -102,7 +107,7 @@ func runGuest(ctx context.Context, o Options, why string, stopIfSlow bool) error
 		return err
 	}
 	job.Env = []string{guestVar + "=" + string(text)}
-	run := func(ctx context.Context) error { return runJob(ctx, job) }
+	run := func(ctx context.Context) error { return runJob(ctx, job, o.Level) }
 	if o.shell { // it has no result that slowness could spoil
 		return run(ctx)
 	}
@@ -120,12 +125,14 @@ func runGuest(ctx context.Context, o Options, why string, stopIfSlow bool) error
 	})
 }
 
-func runJob(ctx context.Context, job uml.Job) error {
+func runJob(ctx context.Context, job uml.Job, asked Level) error {
 	code, err := uml.Run(ctx, job)
-	if err != nil {
+	switch {
+	case err != nil && asked == UML:
 		return fmt.Errorf("--level uml: %w", err)
-	}
-	if code != 0 {
+	case err != nil:
+		return err
+	case code != 0:
 		return &ExitError{code}
 	}
 	return nil

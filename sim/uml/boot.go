@@ -94,7 +94,7 @@ func boot(ctx context.Context, job Job, dir string) (int, error) {
 			ErrTimeout, time.Since(start).Round(time.Second), console)
 	}
 	code, statusErr := status(dir)
-	if errors.Is(statusErr, errNoStatus) {
+	if errors.Is(statusErr, errNoStatus) || errors.Is(statusErr, errNoBoot) {
 		return -1, fmt.Errorf("uml: %w (%v); last console output: %s",
 			statusErr, cmp.Or(runErr, errors.New("exit status 0")), console)
 	}
@@ -143,7 +143,11 @@ func killGroup(cmd *exec.Cmd) {
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 }
 
-// errNoStatus: the guest's kernel did not boot, panicked, or was halted by the job.
+// errNoBoot: the guest's kernel ended before its first process ran. Debian 12's does so on a CPU with AMX,
+// whose registers do not fit the fixed size that it passes to ptrace.
+var errNoBoot = fmt.Errorf("%w: its kernel did not boot", ErrUnavailable)
+
+// errNoStatus: the guest's kernel panicked later, or was halted by the job.
 var errNoStatus = errors.New("the guest exited before the job finished")
 
 // status reads what the guest left behind.
@@ -153,6 +157,9 @@ func status(dir string) (int, error) {
 	}
 	text, err := os.ReadFile(filepath.Join(dir, "status"))
 	if errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(dir, "booted")); errors.Is(err, os.ErrNotExist) {
+			return -1, errNoBoot
+		}
 		return -1, errNoStatus
 	}
 	if err != nil {

@@ -2,7 +2,9 @@
 # Process 1 of a guest. The kernel hands it QUORATE_DIR, the run's directory, which is the same on the host:
 #   job.sh    what to run           modules   "refuse" or "skip" what is missing, then what to load first, one name a line
 #   status    the job's exit status, written here               setup-error   why the job could not be started
+#   booted    created first, as proof that this kernel can run a process on this host
 dir=$QUORATE_DIR
+: >"$dir/booted"
 PATH=$dir/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export PATH
 cd /
