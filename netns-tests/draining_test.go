@@ -244,6 +244,7 @@ func TestDrainEnds(t *testing.T) {
 	begin := func(t *testing.T, seconds int) (drainingSite, []net.Conn, <-chan result) {
 		s := newDrainingSite(t, waitingConf{cluster: drainFor(seconds)})
 		s.begin()
+		s.tidy() // if d2 had a VIP first, d1 has tables of that move, which it cannot remove once it is killed
 		old := s.wait(localPort, "d1")
 		drain := s.drain("d1")
 		s.servesNew("d2")
