@@ -11,11 +11,15 @@ import (
 // compressFor is how long one call of Compress lasts.
 const compressFor = time.Minute
 
+// compressLevel keeps the previous report as history. Levels up to 6, including the default, discard their history when
+// a short frame such as a heartbeat is flushed.
+const compressLevel = 8
+
 // Compress compresses what this member sends in the next minute, except to members of an older release.
 //
 // On a lossy link, TCP needs seconds for a message of several packets, and the messages behind it wait. A status report
 // that is compressed against the previous one fits into one packet. Compression is off at other times, because it needs
-// almost a megabyte for each member.
+// a megabyte for each member.
 func (s *Streams) Compress() { s.compressUntil.Store(new(time.Now().Add(compressFor))) }
 
 func (s *Streams) compresses() bool {
@@ -32,7 +36,7 @@ type encoder struct {
 func (e *encoder) write(f frame, compress bool) (err error) {
 	switch {
 	case compress && e.deflated == nil:
-		e.deflated, _ = flate.NewWriter(e.plain, flate.DefaultCompression) // it fails only for an invalid level
+		e.deflated, _ = flate.NewWriter(e.plain, compressLevel) // it fails only for an invalid level
 		err = writeFrame(e.plain, frame{kind: kindDeflate})
 	case !compress && e.deflated != nil:
 		err = e.deflated.Close()
