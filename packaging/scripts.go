@@ -3,7 +3,7 @@ package main
 // scripts lists the npm packages of which the dashboard embeds unmodified files. The library is in
 // file+".min.js", and its licence in file+".LICENSE".
 var scripts = []struct{ name, version, licence, file string }{
-	{"htmx.org", "4.0.1", "0BSD", "web/static/htmx"},
+	{"htmx.org", "4.0.2", "0BSD", "web/static/htmx"},
 	{"uplot", "1.6.32", "MIT", "web/static/uplot"},
 }
 
