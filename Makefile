@@ -5,7 +5,7 @@ export CGO_ENABLED = 0
 export GOFLAGS += -trimpath
 GO        ?= go
 VERSION   ?= $(shell scripts/version)
-LINT      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+LINT      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 LDFLAGS   := -s -w -X quorate/internal/base/buildinfo.Version=$(VERSION)
 # The packager runs on this machine, whatever GOARCH is. Sources without git history get the current date.
 PACKAGING  = SOURCE_DATE_EPOCH=$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || date +%s)} GOARCH= \

@@ -14,7 +14,7 @@ import (
 
 // nfpm makes the packages. It is run as a program, of this version, so that quorate's own module
 // does not need its many dependencies.
-const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.43.0"
+const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1"
 
 const maintainer = "The quorate maintainers <maintainers@quorate.invalid>"
 

@@ -128,8 +128,8 @@ func write(t *testing.T, dir, name, text string) {
 
 func TestCheck(t *testing.T) {
 	release, current := t.TempDir(), t.TempDir()
-	write(t, release, "go.mod", "module m\ngo 1.26\n")
-	write(t, current, "go.mod", "module m\ngo 1.26\n")
+	write(t, release, "go.mod", "module m\ngo 1.27\n")
+	write(t, current, "go.mod", "module m\ngo 1.27\n")
 	write(t, release+"/gone", "a.go", "package gone; type T int")
 	write(t, release+"/internal/gone", "a.go", "package gone; type T int")
 	for i, c := range cases {
