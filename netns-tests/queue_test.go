@@ -66,7 +66,7 @@ var seconds = map[string]time.Duration{
 	"TestManual/docs-directors.md-pair": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
 	"TestCombinations/pair-lvs-dual-raft-release": 75,
-	"TestSyncOverTime":                            140, "TestSyncOfTrio": 110, "TestSyncIsMeasured": 120, "TestSyncOfExistingTable": 70,
+	"TestSyncOverTime": 140, "TestSyncOfTrio": 110, "TestSyncIsMeasured": 120, "TestSyncOfExistingTable": 70,
 	"TestSyncOfLargeTableRestarts": 90,
 	"TestFitnessWithoutEtcd":       130, "TestServingBesideKeepalived": 90, "TestCableReturns": 80, "TestSyncInMixedPair": 45,
 	"TestCutsOnIPVS": 60, "TestOtherCutsOnIPVS": 300, "TestDeadServersAreReleased": 70, "TestBootWithBlockedClusterPort": 80,
