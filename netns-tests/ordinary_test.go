@@ -53,7 +53,11 @@ func playOrdinaryHosts(t *testing.T, lvs bool, chosen func(name string) bool) {
 		}
 		run("harmless", func(s *graySite) {
 			s.playChanges(slices.Concat(h.changes, ordinaryChanges), lastChangeWatch)
-			s.stopFetching() // drain would warn that it breaks a request in progress
+			// drain would warn that it breaks a request in progress, or one that the ban has interrupted.
+			s.stopFetching()
+			if !lvs {
+				s.sh("d1", "ss -Ktn dst 203.0.113.77")
+			}
 			s.prints("d1", "drain d1 --yes", 0, "done after", "!warning")
 			s.keepFetching()
 			s.check(s.director("d1").Upgrade(s.ctx))
