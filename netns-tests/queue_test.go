@@ -39,7 +39,8 @@ const (
 )
 
 var quietTests = []string{"TestThreeDirectors", "TestFastTakeover", "TestStandalone", "TestKeepalivedTakesOver",
-	"TestKeepalivedIsKilled", "TestDeafBackup", "TestUnheardOwner", "TestTransitionTimes", "TestOracle"}
+	"TestKeepalivedIsKilled", "TestDeafBackup", "TestUnheardOwner", "TestTransitionTimes", "TestOracle",
+	"TestKeepalivedAsControl"}
 
 // seconds lists how long tests run, where that affects their order. Scenarios state it themselves.
 var seconds = map[string]time.Duration{
