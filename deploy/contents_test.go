@@ -110,7 +110,9 @@ func testFormats(t *testing.T, deb, rpm, tar string) {
 	for _, c := range []struct{ script, file, want string }{
 		{`ar t "$1"`, deb, "debian-binary control.tar.gz data.tar.gz"},
 		{`dpkg-deb -f "$1" Depends Pre-Depends`, deb, ""},
-		{`rpm -qp --requires "$1"`, rpm, "/bin/sh"}, // an rpmlib() feature would be listed here
+		// Each rpmlib() feature names the version of rpm that introduced it.
+		{`rpm -qp --requires "$1"`, rpm, "/bin/sh rpmlib(CompressedFileNames) <= 3.0.4-1 " +
+			"rpmlib(FileDigests) <= 4.6.0-1 rpmlib(PayloadFilesHavePrefix) <= 4.0-1"},
 		// 8 is SHA-256, which a host in FIPS mode insists on.
 		{`rpm -qp --qf '%{PAYLOADFORMAT} %{PAYLOADCOMPRESSOR} %{FILEDIGESTALGO}' "$1"`, rpm, "cpio gzip 8"},
 	} {
