@@ -20,7 +20,7 @@ import (
 type demand int
 
 const (
-	// quiet tests measure takeovers to a fifth of a second or less. They start at once, and no other
+	// quiet tests measure takeovers to a quarter of a second or less. They start at once, and no other
 	// test starts until they have ended.
 	quiet demand = iota
 	// inNamespaces is a lab on this kernel. It mostly waits.
