@@ -2,6 +2,7 @@ package pathcheck
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,6 +13,9 @@ import (
 type slowOwner struct {
 	cost, blockedAt time.Duration
 	bans            bool // the owner's firewall is the cause
+	// The host checks have the lasting findings from the start, and the causes from blockedAt on.
+	lasting, causes []Finding
+	idleFor         time.Duration // after blockedAt, no client comes for this long
 
 	m       *Machine
 	now     time.Duration
@@ -27,30 +31,42 @@ var (
 	blockedRange = netip.MustParsePrefix("100.64.0.0/24")
 )
 
-// play returns how long after blockedAt the first critical finding came, or 0 if none came in a minute.
+// play returns how long after blockedAt the first critical finding came, or 0 if none came in a minute of failures.
 func (o *slowOwner) play(t *testing.T) time.Duration {
 	o.m, o.now, o.answers = New(noBalancer{}), time.Hour, map[time.Duration][]Event{}
 	o.blockedAt += o.now
 	o.step(configured(t, probedVIP))
 	o.step(Held{map[netip.Addr]bool{web.Addr(): true}})
-	for o.now < o.blockedAt+time.Minute {
-		o.now += ownerStep
-		for _, ev := range o.answers[o.now] {
-			o.step(ev)
-		}
-		if o.now == o.blockedAt-time.Second { // an unrelated change uses up the early run
-			o.step(FirewallChanged{})
-		}
-		if o.now%time.Second == 0 {
-			o.step(Tick{})
-		}
-		for _, c := range o.m.findings() {
-			if c.Critical {
-				return o.now - o.blockedAt
-			}
+	for o.now < o.blockedAt+o.idleFor+time.Minute {
+		o.advance()
+		if _, found := o.critical(); found {
+			return o.now - o.blockedAt
 		}
 	}
 	return 0
+}
+
+func (o *slowOwner) advance() {
+	o.now += ownerStep
+	for _, ev := range o.answers[o.now] {
+		o.step(ev)
+	}
+	if o.now == o.blockedAt-time.Second { // an unrelated change uses up the early run
+		o.step(FirewallChanged{})
+	}
+	if o.now%time.Second == 0 {
+		o.step(Tick{})
+	}
+}
+
+// critical returns when a critical finding was last confirmed, which is 0 for an alarm.
+func (o *slowOwner) critical() (confirmedAt time.Duration, found bool) {
+	for _, c := range o.m.findings() {
+		if c.Critical {
+			return c.LastAt, true
+		}
+	}
+	return 0, false
 }
 
 func (o *slowOwner) step(ev Event) {
@@ -71,8 +87,10 @@ func (o *slowOwner) isBlocked(a netip.Addr) bool {
 }
 
 func (o *slowOwner) examine(a Examine) (e Examined) {
+	e.Findings = o.lasting
 	if o.now >= o.blockedAt {
 		o.runs++
+		e.Findings = slices.Concat(o.lasting, o.causes)
 	}
 	for _, c := range a.Clients {
 		admission := Admission{Client: c}
@@ -90,6 +108,8 @@ func (o *slowOwner) window(length time.Duration) clients.Window {
 	visitors := []string{"100.64.0.1", "100.64.0.2", "100.64.0.3"}
 	if o.now < o.blockedAt {
 		visitors = append(visitors, "203.0.113.9")
+	} else if o.now < o.blockedAt+o.idleFor {
+		return w
 	}
 	request := []clients.Segment{{Flags: clients.SYN}, {Flags: clients.ACK | clients.PSH, Seq: 1, Ack: 1, Len: 80},
 		{Flags: clients.ACK | clients.FIN, Seq: 81, Ack: 200}}

@@ -17,7 +17,8 @@ const (
 	// examineShare lengthens the pause to this multiple of a run's cost, up to examineAtLeast.
 	// Large firewalls and connection tables are expensive to read.
 	examineShare, examineAtLeast = 100, 5 * time.Minute
-	// confirmFor suspends that after a new finding, because an automatic failover waits for confirmations.
+	// confirmFor suspends that after the first finding, and after a finding has begun to fail clients, because an
+	// automatic failover waits for confirmations.
 	confirmFor = 30 * time.Second
 	// testShare spaces the runs for tests by this multiple. In between, the last result counts.
 	testShare   = 10
@@ -42,7 +43,7 @@ type hostChecks struct {
 	running      bool
 	began, dueAt time.Duration // began is of the last run
 	examinedAt   time.Duration // the start of the run that has given Examined
-	troubledAt   time.Duration // since when each run has found something, or 0
+	troubledAt   time.Duration // when confirmFor began, or 0 if the last run found nothing
 	waitingSince map[Waiting]time.Duration
 	certificates []certificate
 	reads        []TLSPort // by the last run
@@ -70,6 +71,11 @@ func (h *hostChecks) configure(now time.Duration) {
 
 // recheck brings the next run forward, and lets it read the certificates too.
 func (h *hostChecks) recheck() { h.hasten, h.rereads = true, true }
+
+// confirm begins confirmFor again.
+func (h *hostChecks) confirm(now time.Duration) {
+	h.troubledAt, h.dueAt = now, min(h.dueAt, max(now, h.began+h.cost()+examineAgain))
+}
 
 func (m *Machine) startHostChecks() {
 	h := &m.host

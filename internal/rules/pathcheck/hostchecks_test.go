@@ -42,3 +42,38 @@ func TestFullTableStartsHostChecks(t *testing.T) {
 		t.Error("the host checks wait for their interval although the table is full")
 	}
 }
+
+// An automatic failover needs the owner to see its fault again after the backup's test. That must not wait for the long
+// pause of costly checks, even if the owner has had a finding for minutes when its clients begin to fail.
+func TestHarmIsConfirmedOnSlowOwner(t *testing.T) {
+	const cost, later = 2 * time.Second, 10 * time.Minute
+	closed := []Finding{{Check: "service-filter", Text: "a rule drops the port", VIP: web.Addr(), Service: web}}
+	ofServer := []Finding{{Check: serverCheck, Text: "a real server does not answer"}}
+	for name, c := range map[string]slowOwner{
+		"first finding":         {},
+		"after another finding": {lasting: ofServer},
+		"idle site":             {idleFor: 5 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachSlowOwner([]time.Duration{cost}, func(o slowOwner) {
+				o.causes, o.lasting, o.idleFor = closed, c.lasting, c.idleFor
+				if o.play(t) == 0 {
+					t.Fatal("nothing is critical")
+				}
+				criticalAt := o.now
+				for o.now < criticalAt+confirmFor {
+					o.advance()
+				}
+				if at, _ := o.critical(); o.now-at > 2*(examineAgain+cost) {
+					t.Errorf("the fault was last confirmed %v ago", o.now-at)
+				}
+				for o.runs = 0; o.now < criticalAt+later; {
+					o.advance()
+				}
+				if most := int(later/(examineShare*cost)) + 2; o.runs > most {
+					t.Errorf("the checks ran %d more times, want at most %d", o.runs, most)
+				}
+			})
+		})
+	}
+}

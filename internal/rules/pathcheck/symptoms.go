@@ -122,7 +122,13 @@ func (m *Machine) judge() {
 	for k := range m.symptoms {
 		m.judgeSymptom(&m.symptoms[k])
 	}
+	if slices.ContainsFunc(m.symptoms, isProvenOnHost) && !slices.ContainsFunc(was, isProvenOnHost) {
+		m.host.confirm(m.now)
+	}
 }
+
+// isProvenOnHost reports whether a symptom of the host checks has been known to fail clients.
+func isProvenOnHost(s symptom) bool { return s.provenAt != 0 && !fitness.OfLink(s.finding) }
 
 // unexplained returns the lasting failures of known clients that no symptom explains. Alarms come first.
 func (m *Machine) unexplained() []clients.Failure {
