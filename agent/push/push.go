@@ -397,8 +397,10 @@ func cutOff(st *api.NodeStatus) string {
 	case !st.Store.HasQuorum:
 		return "cannot reach the cluster leader"
 	}
+	// Only the leader sends the log. Late messages stay listed after the director is back in sync.
 	for _, x := range st.Store.Refused {
-		if x.Member != "" && !x.Late { // late messages stay listed after the director is back in sync
+		isLeader := func(m cluster.Member) bool { return m.ID == st.Store.Leader && m.Name == x.Member }
+		if !x.Late && slices.ContainsFunc(st.Store.Members, isLeader) {
 			return "rejects messages from " + x.Member + ": " + x.Reason
 		}
 	}
