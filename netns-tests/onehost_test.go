@@ -175,9 +175,12 @@ func TestFromOneHostToThree(t *testing.T) {
 
 	w.sh("rs2", "ip addr del 192.168.2.240/32 dev lo")
 	w.comesToPrint(100*time.Second, "d1", "status", "DEGRADED", "some test connections")
+	// A move that does not help clients is undone. d2's fault precedes the move, because one probe that passes
+	// through d2 shows that the move has helped. It is a fault that d2's own checks cannot find.
+	for _, rs := range []string{"rs1", "rs2"} {
+		w.sh("d2", "ip neighbour replace "+addresses[rs]+" dev eth0 lladdr 02:00:00:00:00:99 nud permanent")
+	}
 	w.sh("d1", "iptables-legacy -A INPUT -p tcp --dport 80 -j DROP")
 	w.owned(80*time.Second, "d2", vip, "d1", "d2", "d3")
-	// A move that does not help clients is undone.
-	w.sh("d2", "iptables-legacy -A INPUT -p tcp --dport 80 -j DROP")
 	w.comesToPrint(80*time.Second, "d1", "status", "CRITICAL", "all test connections", "d1 MASTER", "was undone")
 }
