@@ -49,10 +49,12 @@ func TestHarmIsConfirmedOnSlowOwner(t *testing.T) {
 	const cost, later = 2 * time.Second, 10 * time.Minute
 	closed := []Finding{{Check: "service-filter", Text: "a rule drops the port", VIP: web.Addr(), Service: web}}
 	ofServer := []Finding{{Check: serverCheck, Text: "a real server does not answer"}}
+	ofUDP := []Finding{{Check: "service-filter", Text: "a rule drops a UDP port", VIP: web.Addr()}} // counts as proven
 	for name, c := range map[string]slowOwner{
-		"first finding":         {},
-		"after another finding": {lasting: ofServer},
-		"idle site":             {idleFor: 5 * time.Minute},
+		"after a proven finding": {lasting: ofUDP},
+		"first finding":          {},
+		"after another finding":  {lasting: ofServer},
+		"idle site":              {idleFor: 5 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachSlowOwner([]time.Duration{cost}, func(o slowOwner) {

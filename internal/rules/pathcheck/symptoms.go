@@ -122,13 +122,19 @@ func (m *Machine) judge() {
 	for k := range m.symptoms {
 		m.judgeSymptom(&m.symptoms[k])
 	}
-	if slices.ContainsFunc(m.symptoms, isProvenOnHost) && !slices.ContainsFunc(was, isProvenOnHost) {
+	if slices.ContainsFunc(m.symptoms, func(s symptom) bool { return s.needsConfirmation(was) }) {
 		m.host.confirm(m.now)
 	}
 }
 
-// isProvenOnHost reports whether a symptom of the host checks has been known to fail clients.
-func isProvenOnHost(s symptom) bool { return s.provenAt != 0 && !fitness.OfLink(s.finding) }
+// needsConfirmation reports whether a symptom of the host checks is proven now, but was not proven earlier. It
+// does not compare keys, because a key can contain a text that changes with each run.
+func (s *symptom) needsConfirmation(earlier []symptom) bool {
+	wasProven := slices.ContainsFunc(earlier, func(o symptom) bool {
+		return o.provenAt != 0 && o.finding == s.finding && o.scope.Service == s.scope.Service
+	})
+	return s.provenAt != 0 && !wasProven && !fitness.OfLink(s.finding)
+}
 
 // unexplained returns the lasting failures of known clients that no symptom explains. Alarms come first.
 func (m *Machine) unexplained() []clients.Failure {
