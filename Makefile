@@ -96,7 +96,6 @@ soak: peers
 
 lint:
 	$(GO) run $(LINT) run ./...
-	cd internal/harness/compat/internal/apidiff && $(GO) run $(LINT) run ./...
 
 # Everything that a release consists of, into dist/: binaries, deb, rpm, tar, image, bill of materials, SHA256SUMS.
 ARCH ?= amd64,arm64

@@ -217,6 +217,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "6238b211", tokens: true, rs: true, users: true, schema: 11, variables: true, checks: true},
 		{commit: "c2d9d1ed", tokens: true, rs: true, users: true, schema: 11, variables: true, checks: true},
 		{commit: "87e3cb2c", tokens: true, rs: true, users: true, schema: 12, variables: true, checks: true},
+		{commit: "fdc07796", tokens: true, rs: true, users: true, schema: 12, variables: true, checks: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()

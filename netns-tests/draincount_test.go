@@ -74,7 +74,7 @@ func TestDrainCommandWithOlderRelease(t *testing.T) {
 	const keyword = "drain_connections"
 	needReleases(t)
 	s := queuedWaitingSite(t, waitingConf{}, onRaft)
-	s.install("d2", filepath.Join(os.Getenv(binEnv), lastRelease))
+	s.install("d2", filepath.Join(os.Getenv(binEnv), sixthRelease))
 	s.begin()
 	s.ctl("d1", "failover", "VI_A", "--to", "d2", "--yes")
 	s.connect("client", netip.AddrPortFrom(vip, localPort), "d2")

@@ -30,7 +30,8 @@ const (
 	thirdRelease  = "25d85773" // 0.8.0
 	fourthRelease = "fa8ea598" // 0.9.0: the first with variables and built-in checks
 	fifthRelease  = "e3c885d8" // 0.10.0: the last without release_clients
-	lastRelease   = "c2d9d1ed" // 0.11.0
+	sixthRelease  = "c2d9d1ed" // 0.11.0: the last without drain_connections
+	lastRelease   = "fdc07796" // 0.12.0
 )
 
 // Each commit must be built first, so the one that is no release is left to the soak.
@@ -38,7 +39,7 @@ var withOlderRules = flag.Bool("older-rules", false, "also upgrade from the last
 
 // rollingFrom returns the commits that can be upgraded while they serve.
 func rollingFrom() []string {
-	commits := []string{secondRelease, thirdRelease, fourthRelease, fifthRelease, lastRelease}
+	commits := []string{secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, lastRelease}
 	if *withOlderRules {
 		return append(commits, olderRules)
 	}
@@ -69,8 +70,11 @@ func buildReleases(dir string) {
 	if selected("TestConnectionsOfRemovedServers") {
 		commits = append(commits, heldRelease)
 	}
-	if selected("TestSyncInMixedPair") || selected("TestDrainCommandWithOlderRelease") {
+	if selected("TestSyncInMixedPair") {
 		commits = append(commits, lastRelease)
+	}
+	if selected("TestDrainCommandWithOlderRelease") {
+		commits = append(commits, sixthRelease)
 	}
 	if selected("TestSyncInMixedPairWithOlderReleases") {
 		commits = append(commits, thirdRelease, fourthRelease, fifthRelease)
@@ -126,7 +130,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 		t.Run(release, func(t *testing.T) { upgradeFrom(t, release) })
 	}
 	t.Run("join", secondReleaseJoins)
-	for _, release := range []string{thirdRelease, fourthRelease, fifthRelease, lastRelease} {
+	for _, release := range []string{thirdRelease, fourthRelease, fifthRelease, sixthRelease, lastRelease} {
 		t.Run("leases-"+release, func(t *testing.T) { upgradeWithLeases(t, release) })
 	}
 	t.Run("alert", upgradeWithOpenAlert)
@@ -227,13 +231,14 @@ func upgradeFrom(t *testing.T, release string) {
 	}
 	w.formWith(lab.FormOptions{DefaultPolicy: true}, directors...)
 	conf := w.example("lvs-dr.conf")
-	hasSchema7 := release == fourthRelease || release == fifthRelease || release == lastRelease
+	hasSchema7 := slices.Contains([]string{fourthRelease, fifthRelease, sixthRelease, lastRelease}, release)
 	if hasSchema7 {
 		conf = w.withBuiltInCheck(conf)
 	}
 	newestKeywords := map[string]string{
 		fifthRelease: "cluster {\n heal on\n}\n",                                                                     // store schema version 9
-		lastRelease:  "global_defs {\n lvs_expire_nodest_conn off\n}\ncluster {\n heal on\n release_clients on\n}\n", // 11
+		sixthRelease: "global_defs {\n lvs_expire_nodest_conn off\n}\ncluster {\n heal on\n release_clients on\n}\n", // 11
+		lastRelease:  "cluster {\n release_clients on\n drain_connections 300\n}\n",                                  // 12
 	}
 	if more := newestKeywords[release]; more != "" {
 		conf = w.write("newest.conf", string(readFile(t, conf))+more)

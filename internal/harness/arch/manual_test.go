@@ -25,7 +25,7 @@ func TestManualIsShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	index := readPage(t, "../../../README.md")
-	words, release := len(strings.Fields(index)), regexp.MustCompile(`506b534|c5548a8c|25d85773|fa8ea598|e3c885d8|c2d9d1ed`)
+	words, release := len(strings.Fields(index)), regexp.MustCompile(`506b534|c5548a8c|25d85773|fa8ea598|e3c885d8|c2d9d1ed|fdc07796`)
 	for _, path := range paths {
 		text, name := readPage(t, path), filepath.Base(path)
 		words += len(strings.Fields(text))

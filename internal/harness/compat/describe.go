@@ -71,11 +71,8 @@ const listDir = "internal/harness/compat/testdata/releases"
 func ListFile(root, commit string) string { return filepath.Join(root, listDir, commit+".txt") }
 
 // Frozen reads a release's frozen list.
-func Frozen(root, commit string) ([]string, error) { return ReadList(ListFile(root, commit)) }
-
-// ReadList reads the lines of a frozen file.
-func ReadList(file string) ([]string, error) {
-	text, err := os.ReadFile(file)
+func Frozen(root, commit string) ([]string, error) {
+	text, err := os.ReadFile(ListFile(root, commit))
 	return strings.Split(strings.TrimSpace(string(text)), "\n"), err
 }
 

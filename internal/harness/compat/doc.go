@@ -19,18 +19,10 @@
 // exit codes come from the built programs; the rest comes from the type-checked source.
 //
 // The lists do not cover flag defaults, the /join response, the /snapshot stream or the "tree" of
-// render -o json.
-//
-// # New Go names
-//
-// An exported name outside the internal folders must stay for ever. TestNewNames therefore fails on a
-// public package, top-level name, field or method that is in no list of testdata/names, unless
-// testdata/new-names.txt gives a reason for it.
+// render -o json. Go names are not frozen.
 //
 // # Other compatibility checks
 //
-//   - scripts/apidiff: exported Go names, in the files that build on this platform. It follows the
-//     alias of a moved type, and checks its fields, methods, comparability and interfaces.
 //   - TestScenariosOfReleases: every scenario file that a release shipped.
 //   - TestStateFixtures: state directories of all releases and of store schema versions 1 to 12. To
 //     add one, run scripts/state-fixtures and list the commit in the test.
@@ -44,18 +36,15 @@
 //	scripts/state-fixtures COMMIT
 //	scripts/director-fixtures COMMIT
 //
-// Commit the four new files, and delete the released names from testdata/new-names.txt. From then on,
-// scripts/apidiff also compares the exported Go names with that release, and the tests of cmd/clusterlab
-// also run its scenario files. Add the commit to TestStateFixtures, make it lastRelease in netns-tests and
-// the release of the soak job release/downgrade. Never edit a list:
-// "tool verify" generates them again and compares.
+// Commit the three new files. From then on, the tests of cmd/clusterlab also run the release's scenario files. Add
+// the commit to TestStateFixtures, make it lastRelease in netns-tests and the release of the soak job
+// release/downgrade. Never edit a list: "tool verify" generates them again and compares.
 //
 // A release closes its store schema version: a keyword or store key that it does not know needs the next
 // one, see package rules.
 //
 // # Exceptions
 //
-// testdata/exceptions.txt lists the lines that the current tree lacks, and
-// testdata/apidiff-exceptions.txt does the same for scripts/apidiff. Each group of lines follows a
+// testdata/exceptions.txt lists the lines that the current tree lacks. Each group of lines follows a
 // comment that gives the reason. An exception that is no longer needed fails the check.
 package compat

@@ -8,15 +8,9 @@ import (
 	"strings"
 )
 
-// CheckExceptions returns an error unless the file of exceptions lists exactly the breaks.
+// CheckExceptions returns an error unless the file of exceptions lists exactly the breaks. In the file, blank lines
+// separate groups, and each group starts with a comment that gives its reason.
 func CheckExceptions(file string, breaks []string) error {
-	return checkListed(file, breaks,
-		"these break programs written against a release; restore them, or list them with a reason in "+file)
-}
-
-// checkListed returns an error unless the file lists exactly the lines. In the file, blank lines separate
-// groups, and each group starts with a comment that gives its reason. advice introduces the unlisted lines.
-func checkListed(file string, lines []string, advice string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err
@@ -32,18 +26,19 @@ func checkListed(file string, lines []string, advice string) error {
 		if !reason {
 			errs = append(errs, fmt.Errorf("%s:%d: no reason is given; put a comment above: %s", file, i+1, line))
 		}
-		if !slices.Contains(lines, line) {
+		if !slices.Contains(breaks, line) {
 			errs = append(errs, fmt.Errorf("%s:%d: no longer needed; delete it: %s", file, i+1, line))
 		}
 	}
 	var unlisted []string
-	for _, line := range lines {
+	for _, line := range breaks {
 		if !listed[line] {
 			unlisted = append(unlisted, line)
 		}
 	}
 	if len(unlisted) > 0 {
-		errs = append(errs, fmt.Errorf("%s:\n%s", advice, strings.Join(unlisted, "\n")))
+		errs = append(errs, fmt.Errorf("these break programs written against a release; restore them, or list them "+
+			"with a reason in %s:\n%s", file, strings.Join(unlisted, "\n")))
 	}
 	return errors.Join(errs...)
 }

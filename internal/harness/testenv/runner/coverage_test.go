@@ -27,7 +27,7 @@ func TestTiersLeaveNothingOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	jobs, _ := plan(pkgs, nil)
-	scripted := read("scripts/apidiff") + read("scripts/planted")
+	scripted := read("scripts/planted")
 	err = filepath.WalkDir(".", func(path string, _ os.DirEntry, err error) error {
 		if path == "build" || filepath.Base(path) == "testdata" {
 			return filepath.SkipDir

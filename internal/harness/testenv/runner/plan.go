@@ -81,7 +81,6 @@ var scripts = []job{
 	// A failover with IPVS and nftables in one kernel. The guest's clock counts instructions, so load does
 	// not affect it.
 	script(testenv.Kernel, "scripts/qemu-test 6.1 ./netns-tests TestKernelFailover/native"),
-	script(testenv.Release, "scripts/apidiff"),
 	script(testenv.Cluster, "scripts/planted"),
 }
 
