@@ -23,7 +23,9 @@ import (
 // apply to the cluster port, the API, mail and webhooks.
 
 // classicalGroups keep the ClientHello within one packet. Some servers hang on the larger post-quantum one.
-var classicalGroups = []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
+// crypto/tls ignores the order of this list and prefers P-384, which costs a server five times as much. So only
+// lenienttls offers the larger curves.
+var classicalGroups = []tls.CurveID{tls.X25519, tls.CurveP256}
 
 // handshaker starts TLS on a connection.
 type handshaker func(net.Conn) (io.ReadWriteCloser, error)

@@ -2,7 +2,12 @@ package probe_test
 
 import (
 	"crypto/tls"
+	"io"
+	"log"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,6 +15,27 @@ import (
 
 	"quorate/internal/harness/testenv"
 )
+
+// The check agrees on the cheapest group that the server has. P-384 costs a server five times as much as X25519.
+func TestTLSKeyExchangeGroup(t *testing.T) {
+	t.Parallel()
+	cheapestFirst := []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		for _, groups := range [][]tls.CurveID{cheapestFirst, cheapestFirst[1:], {tls.CurveP384}, {tls.CurveP521}} {
+			var agreed atomic.Value
+			s := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				agreed.Store(r.TLS.CurveID)
+			}))
+			s.TLS, s.Config.ErrorLog = &tls.Config{MaxVersion: version, CurvePreferences: groups}, log.New(io.Discard, "", 0)
+			s.StartTLS()
+			r := run(t, netip.MustParseAddrPort(s.Listener.Addr().String()), "SSL_GET {\nurl {\npath /\n}\n}")
+			s.Close()
+			if !r.OK || agreed.Load() != groups[0] {
+				t.Errorf("%s with %v: agreed on %v: %+v", tls.VersionName(version), groups, agreed.Load(), r)
+			}
+		}
+	}
+}
 
 func TestTLSConnectionsToFailedServers(t *testing.T) {
 	testenv.Slow(t)
