@@ -6,14 +6,13 @@ import (
 	"slices"
 )
 
-// Heals reports whether the cluster moves an instance away from an owner that is alive but fails clients. By default
-// it does where dead_interval auto has chosen fast takeover, because such a move loses nothing and runs no script.
-func (c *Config) Heals(i *Instance) bool {
+// Heals reports whether the cluster moves an instance with that timing away from an owner that is alive but fails
+// clients. By default it does with automatic fast takeover, because such a move loses nothing and runs no script.
+func (c *Config) Heals(i *Instance, t Timing) bool {
 	if l := lineFor(c.Cluster.Heal, i.Name); l != nil {
 		return l.Value == "on" && c.Cluster.ChecksPath()
 	}
-	t := c.Timing(i)
-	return t.Auto && t.DeadInterval > 0 && c.Cluster.ChecksPath()
+	return t.AutoFast() && c.Cluster.ChecksPath()
 }
 
 // NotifiesMaster reports whether a program of the user's learns that an instance becomes MASTER. It may then change
@@ -38,7 +37,7 @@ func (d *decoder) checkHeal() {
 	for _, u := range d.cfg.moveUnits() {
 		var on, off *Instance
 		for _, i := range u.members {
-			if d.cfg.Heals(i) {
+			if d.cfg.Heals(i, d.cfg.Timing(i)) {
 				on = i
 			} else {
 				off = i

@@ -27,7 +27,7 @@ func TestHeals(t *testing.T) {
 		cfg, found := Parse("k", Files{"k": instances + c.more + "cluster {\n " + c.lines + "\n}\n"}, Options{})
 		var healed, warnings []string
 		for _, i := range cfg.Instances {
-			if cfg.Heals(i) {
+			if cfg.Heals(i, cfg.Timing(i)) {
 				healed = append(healed, i.Name)
 			}
 		}

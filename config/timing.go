@@ -21,6 +21,9 @@ type Timing struct {
 	Why          string        `json:"why"`              // a short phrase for people
 }
 
+// AutoFast reports whether dead_interval auto has chosen fast takeover.
+func (t Timing) AutoFast() bool { return t.Auto && t.DeadInterval > 0 }
+
 // String is "fast (0.3 s)" or "VRRP".
 func (t Timing) String() string {
 	if t.DeadInterval == 0 {

@@ -41,6 +41,7 @@ type setup struct {
 	// virtualServer turns fast takeover on in a cluster. Without ipvs nothing forwards connections,
 	// so the client only pings.
 	virtualServer, ipvs bool
+	nat                 bool // instead of direct routing
 }
 
 var (
@@ -138,7 +139,7 @@ func (g *group) serve() {
 	if g.setup.virtualServer {
 		hosts = []string{"rs1"}
 	}
-	if g.setup.ipvs {
+	if g.setup.ipvs && !g.setup.nat {
 		g.direct("rs1")
 	}
 	for _, h := range hosts {
@@ -174,8 +175,12 @@ func (g *group) config() string {
 	}
 	line("}")
 	if g.setup.virtualServer {
-		line("virtual_server %s 80 {\nlb_algo rr\nlb_kind DR\nprotocol TCP\nreal_server %s 80 {\n}\n}",
-			g.vip, g.hostAddr("rs1"))
+		method := "DR"
+		if g.setup.nat {
+			method = "NAT"
+		}
+		line("virtual_server %s 80 {\nlb_algo rr\nlb_kind %s\nprotocol TCP\nreal_server %s 80 {\n}\n}",
+			g.vip, method, g.hostAddr("rs1"))
 	}
 	return b.String()
 }

@@ -192,7 +192,7 @@ func vipLine(name string, cs []claim, reports []Report) VIPLine {
 	})
 	l.Timing = owner.Timing
 	for _, c := range cs {
-		if len(l.Next) > 0 && c.node == l.Next[0].Node {
+		if len(l.Next) > 0 && c.node == l.Next[0].Node && !owner.Unsynced { // the owner has the exact reason
 			l.Timing = c.in.Timing
 		}
 	}

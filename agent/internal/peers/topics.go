@@ -43,7 +43,7 @@ func (s *Set) PublishInstances(list []node.InstanceStatus) {
 	var macs []string
 	stances := map[string]isolation.Stance{}
 	for _, i := range list {
-		stances[i.Name] = isolation.Stance{Priority: uint8(i.Base), Waits: i.WaitsToPreempt}
+		stances[i.Name] = isolation.Stance{Priority: uint8(i.Base), Waits: i.WaitsToPreempt, Unsynced: i.Unsynced}
 		if i.MAC != "" && !slices.Contains(macs, i.MAC) && len(macs) < push.MaxAddresses {
 			macs = append(macs, i.MAC)
 		}

@@ -14,16 +14,18 @@ const (
 	Incumbent uint8 = 3
 )
 
-// Stance is what a director's configuration says about one election.
+// Stance is a director's part in one election.
 type Stance struct {
 	Priority uint8 `json:"priority"`
 	// Waits says that it has nopreempt, preempt_delay or preempt_below.
 	Waits bool `json:"waits,omitempty"`
+	// Unsynced says that a move would break connections on its host, so no director uses automatic fast takeover.
+	Unsynced bool `json:"unsynced,omitempty"`
 }
 
-// StanceOf returns this director's stance.
+// StanceOf returns the stance that this director's configuration gives it.
 func StanceOf(c *config.Instance) Stance {
-	return Stance{uint8(c.Priority.V), c.NoPreempt.V || c.PreemptDelay.V > 0 || c.PreemptBelow.V != 0}
+	return Stance{Priority: uint8(c.Priority.V), Waits: c.NoPreempt.V || c.PreemptDelay.V > 0 || c.PreemptBelow.V != 0}
 }
 
 // Immediate reports whether the best of some directors always preempts the others without delay. It would

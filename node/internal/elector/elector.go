@@ -52,8 +52,9 @@ type Elector struct {
 	crashLoop      crashLoop
 	sync           initialSync
 	fitness        fitness.Report
-	unrunnable     fitness.Report // see event.Unrunnable
-	fitnessChanges uint64         // see OwnerChanges
+	unrunnable     fitness.Report    // see event.Unrunnable
+	unsynced       map[string]string // see event.Unsynced
+	fitnessChanges uint64            // see OwnerChanges
 
 	// Host state:
 	host        hostState
@@ -137,6 +138,8 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.syncDone(ev)
 	case event.Fitness:
 		e.setFitness(ev)
+	case event.Unsynced:
+		e.setUnsynced(ev)
 	case event.Unrunnable:
 		e.setUnrunnable(ev)
 	case event.Shared:

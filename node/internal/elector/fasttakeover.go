@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/config"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
 	"quorate/vrrp"
@@ -21,6 +22,33 @@ type masters struct {
 }
 
 func (m *masters) invalidate() { m.stale, m.checked = true, 0 }
+
+// timing returns the file's timing of the instance, except that an automatic fast takeover is off while a move would
+// break connections on any director.
+func (i *instance) timing(e *Elector) config.Timing {
+	t := e.generations.Running.Timing(i.cfg)
+	if !t.AutoFast() {
+		return t
+	}
+	for _, m := range i.movesWith() {
+		if why := e.unsynced[m.cfg.Name]; why != "" {
+			return config.Timing{Auto: true, Why: why}
+		}
+		for _, n := range e.peers.Members {
+			if n.Stances[m.cfg.Name].Unsynced {
+				return config.Timing{Auto: true, Why: n.Name + " has NAT rules, or a program that listens on a VIP"}
+			}
+		}
+	}
+	return t
+}
+
+func (e *Elector) setUnsynced(ev event.Unsynced) {
+	e.unsynced = ev.Why
+	e.masters.invalidate()
+	e.updateSettings()
+	e.constrainAll()
+}
 
 // pingMasters tells the liveness prober which masters to ping, when that has changed.
 func (e *Elector) pingMasters() {

@@ -50,7 +50,7 @@ func (e *Elector) updateSettings() {
 }
 
 func (i *instance) updateSettings(e *Elector) {
-	c, timing := e.cluster(), e.generations.Running.Timing(i.cfg)
+	c, timing := e.cluster(), i.timing(e)
 	s := policy.Settings{Name: i.cfg.Name, Priority: uint8(i.cfg.Priority.V), Members: len(e.peers.Members),
 		AskPeers: e.can.Ask && c.Asks(i.cfg.Name), WithoutQuorum: c.LeaseLost(i.cfg.Name),
 		// A lease cannot stop another VRRP daemon on this host.

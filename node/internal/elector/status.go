@@ -84,13 +84,13 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		Best: int(i.best), Lowered: i.lowered, Failing: slices.Clone(i.own.failing), Facts: i.own.facts,
 		Order: i.own.override, Follows: i.follows(), PreemptBelow: i.cfg.PreemptBelow.V,
 		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(),
-		WaitsToPreempt: isolation.StanceOf(i.cfg).Waits, Timing: e.generations.Running.Timing(i.cfg),
+		WaitsToPreempt: isolation.StanceOf(i.cfg).Waits, Timing: i.timing(e), Unsynced: e.unsynced[i.cfg.Name] != "",
 		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
 		Transitions: slices.Clone(i.moves), SplitBrain: i.splitBrain.finished(e.now),
 	}
 	if e.can.Ask {
-		s.Fitness, s.Heal = new(i.fitness(e)), e.generations.Running.Heals(i.cfg)
+		s.Fitness, s.Heal = new(i.fitness(e)), e.generations.Running.Heals(i.cfg, s.Timing)
 		s.Notifies = e.generations.Running.NotifiesMaster(i.cfg)
 	}
 	if s.Order != nil {
@@ -199,6 +199,8 @@ type InstanceStatus struct {
 	Leased bool `json:"leased,omitempty"`
 	// Timing is how soon this director takes over from a silent host. Older versions report none.
 	Timing config.Timing `json:"timing,omitzero"`
+	// Unsynced says that a program or NAT on this host may have connections to the VIPs, which a move would break.
+	Unsynced bool `json:"unsynced,omitempty"`
 	// Heal says that the cluster moves the instance away from an owner that fails clients.
 	Heal bool `json:"heal,omitempty"`
 	// Notifies says that a takeover runs a notify script or writes to a FIFO. Only members report it.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/nftables"
+
 	"quorate/config"
 	"quorate/node/host/internal/listeners"
 	"quorate/node/host/internal/nft"
@@ -84,38 +86,66 @@ func (f *Fencer) logScope(spec *nft.FenceSpec) {
 
 // exposure returns why the host needs the whole fence, or "". It does not ask if the configuration decides.
 func (r request) exposure() string {
-	if r.spec == nil || !r.balancer.is || r.balancer.whole != "" {
+	if r.spec == nil || !r.balancer.is || r.balancer.whole != "" || len(r.spec.VIPs) == 0 {
 		return ""
 	}
-	return r.balancer.exposure(r.spec.VIPs)
+	return r.balancer.exposure(readUses(nftables.ChainHookPrerouting), r.spec.VIPs)
 }
 
-// exposure returns why packets for the VIPs may reach something other than IPVS, or "" if they cannot.
-func (b balancer) exposure(vips []netip.Addr) (why string) {
-	if len(vips) == 0 {
-		return ""
+// Unsynced returns a function that examines the host. Its result says, by instance, why a move of the VIPs may break
+// connections in spite of connection sync, which carries neither sockets nor NAT mappings.
+func Unsynced(c *config.Config, instances []*config.Instance) func() map[string]string {
+	b, vips := balancerOf(c, false), map[string][]netip.Addr{}
+	for _, i := range instances {
+		for _, a := range i.Addresses() {
+			vips[i.Name] = append(vips[i.Name], a.Prefix.Addr())
+		}
 	}
+	return func() map[string]string {
+		found, u := map[string]string{}, readUses(nftables.ChainHookPrerouting, nftables.ChainHookPostrouting)
+		for name, addrs := range vips {
+			if why := b.exposure(u, addrs); why != "" {
+				found[name] = why
+			}
+		}
+		return found
+	}
+}
+
+// uses are the things on a host, other than IPVS, that can receive packets for a VIP.
+type uses struct {
+	anyVIP  string // a reason that applies to all VIPs
+	sockets []listeners.Socket
+}
+
+// readUses reads the NAT rules of some hooks, and the listening sockets.
+func readUses(hooks ...*nftables.ChainHook) uses {
 	legacy, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names") // missing without iptables-legacy
 	legacy6, _ := os.ReadFile("/proc/thread-self/net/ip6_tables_names")
 	if slices.Contains(strings.Fields(string(legacy)+string(legacy6)), "nat") {
-		return "iptables-legacy has a nat table"
+		return uses{anyVIP: "iptables-legacy has a nat table"}
 	}
-	switch table, err := nft.DNATTable(); {
+	switch table, err := nft.NATTable(hooks...); {
 	case err != nil:
-		return "the NAT rules cannot be read: " + err.Error()
+		return uses{anyVIP: "the NAT rules cannot be read: " + err.Error()}
 	case table != "":
-		return "the nftables table " + table + " has DNAT rules"
+		return uses{anyVIP: "the nftables table " + table + " has NAT rules"}
 	}
 	sockets, err := listeners.List()
 	if err != nil {
-		return "clusterd " + err.Error()
+		return uses{anyVIP: "clusterd " + err.Error()}
 	}
-	for _, s := range sockets {
+	return uses{sockets: sockets}
+}
+
+// exposure returns why packets for the VIPs may reach something other than IPVS, or "" if they cannot.
+func (b balancer) exposure(u uses, vips []netip.Addr) (why string) {
+	for _, s := range u.sockets {
 		if b.serves(s, vips) {
 			return fmt.Sprintf("a program listens on %v", s)
 		}
 	}
-	return ""
+	return u.anyVIP
 }
 
 // serves reports whether a socket may have clients that use one of the VIPs.

@@ -92,6 +92,7 @@ type worker struct {
 	trackers   loop.Task
 	stoppers   stoppers
 	unrunnable unrunnable
+	unsynced   unsynced
 	files      loop.TrackFiles
 	notifiers  *loop.Notifiers
 	snmp       loop.SNMP
@@ -297,6 +298,7 @@ func (w *worker) Configure(c *config.Config) {
 	w.configureStandings(c)
 	w.watchStoppers(c)
 	w.watchUnrunnable(c)
+	w.watchUnsynced(c)
 	w.loop.AdaptTimers(c)
 	w.install.Pace(neigh.PacesOf(c))
 	w.configureSysctls(c)

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DNATTable returns the name of a table that may redirect incoming packets, or "". That is one in which a
-// NAT chain of the prerouting hook leads to a rule that translates, or that cannot be decoded. It
-// includes the rules of iptables-nft.
-func DNATTable() (string, error) {
+// NATTable returns the name of a table that may translate packets at one of the hooks, or "". That is one in which a
+// NAT chain of such a hook leads to a rule that translates, or that cannot be decoded. It includes the rules of
+// iptables-nft.
+func NATTable(hooks ...*nftables.ChainHook) (string, error) {
 	c, err := nftables.New()
 	if err != nil {
 		return "", err
@@ -22,8 +22,8 @@ func DNATTable() (string, error) {
 		return "", err
 	}
 	chains = slices.DeleteFunc(chains, func(ch *nftables.Chain) bool {
-		prerouting := ch.Hooknum != nil && *ch.Hooknum == *nftables.ChainHookPrerouting
-		return ch.Type != nftables.ChainTypeNAT || !prerouting
+		isHook := func(h *nftables.ChainHook) bool { return ch.Hooknum != nil && *ch.Hooknum == *h }
+		return ch.Type != nftables.ChainTypeNAT || !slices.ContainsFunc(hooks, isHook)
 	})
 	if len(chains) == 0 {
 		return "", nil
@@ -35,7 +35,7 @@ func DNATTable() (string, error) {
 	}
 	defer func() { _ = conn.Close() }()
 	for _, ch := range chains {
-		s := dnatSearch{conn: conn, table: ch.Table, chains: map[string]bool{}, maps: map[string]bool{}}
+		s := natSearch{conn: conn, table: ch.Table, chains: map[string]bool{}, maps: map[string]bool{}}
 		if s.inChain(ch.Name) {
 			return ch.Table.Name, nil
 		}
@@ -43,7 +43,7 @@ func DNATTable() (string, error) {
 	return "", nil
 }
 
-// The expressions and iptables targets that cannot send a packet elsewhere. All others count as DNAT.
+// The expressions and iptables targets that cannot send a packet elsewhere. All others count as NAT.
 var (
 	harmlessExpressions = []string{"bitwise", "byteorder", "cmp", "connlimit", "counter", "ct", "dynset",
 		"exthdr", "fib", "hash", "last", "limit", "log", "match", "meta", "notrack", "numgen", "objref",
@@ -51,15 +51,15 @@ var (
 	harmlessTargets = []string{"CONNMARK", "LOG", "MARK", "NFLOG", "SET"}
 )
 
-// dnatSearch looks for a translating rule. It reads only the chains and verdict maps that a packet can
+// natSearch looks for a translating rule. It reads only the chains and verdict maps that a packet can
 // reach, each once, because a table may have thousands of filter rules.
-type dnatSearch struct {
+type natSearch struct {
 	conn         *netlink.Conn
 	table        *nftables.Table
 	chains, maps map[string]bool // already read
 }
 
-func (s *dnatSearch) inChain(name string) bool {
+func (s *natSearch) inChain(name string) bool {
 	if s.chains[name] {
 		return false
 	}
@@ -71,7 +71,7 @@ func (s *dnatSearch) inChain(name string) bool {
 	})
 }
 
-func (s *dnatSearch) inExpression(e nested) bool {
+func (s *natSearch) inExpression(e nested) bool {
 	name, data := e.get(unix.NFTA_EXPR_NAME).text(), e.get(unix.NFTA_EXPR_DATA)
 	switch name {
 	case "immediate":
@@ -88,12 +88,12 @@ func (s *dnatSearch) inExpression(e nested) bool {
 }
 
 // inVerdict follows a value that is a jump or a goto.
-func (s *dnatSearch) inVerdict(value nested) bool {
+func (s *natSearch) inVerdict(value nested) bool {
 	chain := value.get(unix.NFTA_DATA_VERDICT).get(unix.NFTA_VERDICT_CHAIN).text()
 	return chain != "" && s.inChain(chain)
 }
 
-func (s *dnatSearch) inMap(name string) bool {
+func (s *natSearch) inMap(name string) bool {
 	if s.maps[name] {
 		return false
 	}
@@ -109,7 +109,7 @@ func (s *dnatSearch) inMap(name string) bool {
 
 // dump returns the rules of a chain or the elements of a set. Both requests have the table as their
 // first attribute and the name as their second.
-func (s *dnatSearch) dump(request netlink.HeaderType, name string) ([]nested, error) {
+func (s *natSearch) dump(request netlink.HeaderType, name string) ([]nested, error) {
 	attributes, err := netlink.MarshalAttributes([]netlink.Attribute{
 		{Type: unix.NFTA_RULE_TABLE, Data: []byte(s.table.Name + "\x00")},
 		{Type: unix.NFTA_RULE_CHAIN, Data: []byte(name + "\x00")},

@@ -3,12 +3,14 @@ package nft
 import (
 	"testing"
 
+	"github.com/google/nftables"
+
 	"quorate/internal/harness/testenv"
 	"quorate/node/host/hosttest"
 )
 
-// TestDNATTable: only a translating rule that a NAT prerouting chain leads to counts.
-func TestDNATTable(t *testing.T) {
+// TestNATTable: only a translating rule that a NAT chain of the hooks leads to counts.
+func TestNATTable(t *testing.T) {
 	testenv.Need(t, "nft", "iptables-nft")
 	if !hosttest.InNetns(t) {
 		return
@@ -41,10 +43,12 @@ func TestDNATTable(t *testing.T) {
 		{"a rewritten address", chains + "nft add rule ip t pre ip daddr set 10.0.0.5", "t"},
 		{"Docker without a published port", docker + "-j MARK --set-mark 1", ""},
 		{"Docker with a published port", docker + "--dport 80 -j DNAT --to-destination 172.17.0.2", "nat"},
+		{"MASQUERADE", "iptables-nft -t nat -A POSTROUTING -j MASQUERADE", "nat"},
+		{"another hook", "iptables-nft -t nat -A OUTPUT -p tcp -j REDIRECT --to-ports 8080", ""},
 		{"REDIRECT", docker + "--dport 80 -j REDIRECT --to-ports 8080", "nat"},
 	} {
 		sh(t, "nft flush ruleset\n"+c.script)
-		if got, err := DNATTable(); got != c.want || err != nil {
+		if got, err := NATTable(nftables.ChainHookPrerouting, nftables.ChainHookPostrouting); got != c.want || err != nil {
 			t.Errorf("%s: got %q, %v; want %q", c.name, got, err, c.want)
 		}
 	}
