@@ -27,31 +27,40 @@ const (
 	followLimit = 1500 * time.Millisecond
 )
 
-// patroniSite runs examples/patroni.conf with Patroni on d1 and d2, and etcd on the witness.
+// patroniSite runs examples/patroni.conf with Patroni on d1 and d2, and etcd on the witness. Replication is
+// asynchronous, as by default.
 type patroniSite struct {
 	*pgSite
 	primary, replica string
 }
 
 func newPatroniSite(t *testing.T) *patroniSite {
+	s := startPatroniOn(t, newPair)
+	s.sh("d1", "clusterctl push examples/patroni.conf")
+	s.startClient()
+	s.healthy()
+	return s
+}
+
+func startPatroniOn(t *testing.T, hosts func(*testing.T) *pgSite) *patroniSite {
 	t.Parallel()
 	testenv.Need(t, "patroni", "patronictl", "psql", "etcd", "nft")
-	s := &patroniSite{pgSite: newPair(t), primary: "d1", replica: "d2"}
+	s := &patroniSite{pgSite: hosts(t), primary: "d1", replica: "d2"}
 	t.Cleanup(s.showPatroni)
 	s.sh("d3", startEtcd)
 	s.startPatroni("d1")
 	s.eventually(time.Minute, "d1 is the primary", func() string { return s.notPrimary("d1") })
 	s.sh("d1", "psql -h 127.0.0.1 -U postgres -c 'CREATE TABLE orders (id int)'")
 	s.startPatroni("d2")
-	s.sh("d1", "clusterctl push examples/patroni.conf")
+	return s
+}
 
+func (s *patroniSite) startClient() {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var wg sync.WaitGroup
-	t.Cleanup(func() { cancel(); wg.Wait() })
-	s.client.t, s.client.host = t, s.lab.Host("client")
+	s.Cleanup(func() { cancel(); wg.Wait() })
+	s.client.t, s.client.host = s, s.lab.Host("client")
 	wg.Go(func() { s.client.run(ctx) })
-	s.healthy()
-	return s
 }
 
 func TestPatroni(t *testing.T) {
@@ -59,21 +68,27 @@ func TestPatroni(t *testing.T) {
 	t.Log("Patroni stalls on both hosts")
 	s.undisturbed(func() {
 		s.signal("STOP", "d1", "d2")
-		time.Sleep(5 * time.Second)
+		time.Sleep(3 * time.Second) // less than keep_if_silent bridges
 		s.signal("CONT", "d1", "d2")
 	})
 	s.changes("switchover", s.switchOver, func() {})
 
 	t.Log("Patroni is paused, stopped and started again")
-	s.undisturbed(func() {
-		s.sh(s.primary, patronictl+"pause --wait")
-		// Its next cycle would release the lock of a stopped PostgreSQL, which the last step needs.
-		s.sh(s.primary, patronictl+"edit-config --force --quiet -s ttl=300 -s loop_wait=100")
-		s.stopPatroni("d1", "d2")
-		s.sh(s.primary, "clusterd --upgrade")
-		time.Sleep(4 * time.Second) // longer than any check needs to fail
-		s.restartPatroni("d1", "d2")
-	})
+	session, err := s.connect(vip.String())
+	s.check(err)
+	defer func() { _ = session.Close() }()
+	s.sh(s.primary, patronictl+"pause --wait")
+	// Its next cycle would release the lock of a stopped PostgreSQL, which the last step needs.
+	s.sh(s.primary, patronictl+"edit-config --force --quiet -s ttl=300 -s loop_wait=100")
+	s.stopPatroni("d1", "d2")
+	time.Sleep(5 * time.Second) // the end of keep_if_silent
+	s.noOwner(vip)
+	s.restartPatroni("d1", "d2")
+	s.settled(s.primary, s.replica)
+	s.serves(s.primary)
+	if _, err := session.exchange("Q", "SELECT 1"); err != nil {
+		t.Errorf("a session did not survive the restart: %v", err)
+	}
 
 	t.Log("PostgreSQL stops, and Patroni keeps the lock")
 	s.postgres(s.primary, "stop")
@@ -94,54 +109,15 @@ func TestPatroni(t *testing.T) {
 	}
 }
 
-// TestPatroniSilentSoak has the cases in which the last answer of a silent Patroni becomes wrong.
-func TestPatroniSilentSoak(t *testing.T) {
-	s := newPatroniSite(t)
-	t.Log("Patroni is stopped for longer than its ttl, during a push and an upgrade")
-	conf := string(readFile(t, "../examples/patroni.conf"))
-	s.undisturbed(func() {
-		s.sh(s.primary, patronictl+"pause --wait")
-		s.stopPatroni("d1", "d2")
-		expired := time.After(22 * time.Second)
-		s.fails("d1", "clusterctl push "+s.write("wrong.conf", strings.Replace(conf, "8008", "8009", 1)),
-			"leader marks no primary")
-		s.sh("d1", "clusterctl push "+s.write("other.conf", strings.Replace(conf, "fall 3", "fall 4", 1)))
-		s.sh(s.replica, "clusterd --upgrade")
-		<-expired
-		s.fails("d3", "clusterctl status --check", "DEGRADED", "gets no answer")
-		s.restartPatroni("d1", "d2")
-	})
-	s.healthy()
-
-	t.Log("PostgreSQL stops while Patroni is stopped, and nobody knows its role when it is back")
-	s.stopPatroni(s.primary)
-	s.postgres(s.primary, "stop")
-	s.noOwner(vip)
-	s.postgres(s.primary, "start")
-	s.staysUnowned(vip)
-	s.restartPatroni(s.primary)
-	s.healthy()
-
-	t.Log("a clusterd that starts while Patroni is stopped does not know the role either")
-	s.stopPatroni(s.primary)
-	s.sh(s.primary, "systemctl restart clusterd")
-	s.staysUnowned(vip)
-	s.restartPatroni(s.primary)
-	s.sh(s.primary, patronictl+"resume --wait")
-	s.healthy()
-}
-
 // In TestPatroniDeposedSoak, another host is promoted while the old primary stays writable.
 func TestPatroniDeposedSoak(t *testing.T) {
 	s := newPatroniSite(t)
-	s.synchronous()
 	s.changes("stalled Patroni", func() { s.signal("STOP", s.primary) }, func() {
 		s.deposed()
 		s.signal("KILL", s.replica) // Patroni 3.0.2 can take the lock back if it wakes up after its ttl
 		s.startPatroni(s.replica)
 	})
 	s.sh("d1", "clusterctl drain "+s.replica+" --yes") // both now have priority 1
-	s.synchronous()
 	s.changes("killed Patroni", func() { s.signal("KILL", s.primary) }, func() {
 		s.deposed()
 		s.sh("d1", "clusterctl undrain "+s.primary)
@@ -164,6 +140,7 @@ func TestPatroniSoak(t *testing.T) {
 		s.prints("d3", "clusterctl status --check", "DEGRADED")
 		s.startPatroni(s.replica)
 	})
+	s.synchronous() // otherwise a power loss can lose the last rows under any daemon
 	s.changes("power loss", func() { s.cut(s.primary) }, func() {
 		s.owned(20*time.Second, s.primary, replicaVIP, s.primary)
 		s.check(s.lab.Host(s.replica).Link(true))
@@ -245,18 +222,10 @@ func (s *patroniSite) noOwner(addr netip.Addr) {
 	})
 }
 
-func (s *patroniSite) staysUnowned(addr netip.Addr) {
-	s.Helper()
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if owners := s.owners(addr, "d1", "d2"); len(owners) > 0 {
-			s.Fatalf("%v took %s without an answer from Patroni", owners, addr)
-		}
-	}
-}
-
-// synchronous waits until commits wait for the replica. After a restart of Patroni, its list can say so wrongly.
+// synchronous makes commits wait for the replica.
 func (s *patroniSite) synchronous() {
 	s.Helper()
+	s.sh(s.primary, patronictl+"edit-config --force --quiet -s synchronous_mode=true")
 	s.prints(s.primary, "psql -At -h 127.0.0.1 -U postgres -c \"SELECT 'is ' || sync_state FROM pg_stat_replication\"",
 		"is sync")
 }
@@ -313,10 +282,17 @@ func (s *patroniSite) showPatroni() {
 	}
 }
 
+// streams waits until Patroni knows that the replica runs, and that replica receives the primary's changes.
+func (s *patroniSite) streams() {
+	s.Helper()
+	s.prints(s.primary, patronictl+"list -f tsv | grep -w "+s.replica, "\trunning")
+	s.prints(s.primary, "psql -At -h 127.0.0.1 -U postgres -c 'SELECT state FROM pg_stat_replication'", "streaming")
+}
+
 // healthy waits until Patroni can fail over, and then expects quorate and the clients to agree.
 func (s *patroniSite) healthy() {
 	s.Helper()
-	s.prints(s.primary, patronictl+"list -f tsv | grep -w "+s.replica, "Sync Standby\trunning")
+	s.streams()
 	s.settled(s.primary, s.replica)
 	s.serves(s.primary)
 	s.prints("client", "psql -At -h 192.168.2.241 -U postgres -c 'SELECT pg_is_in_recovery()'", "t\n")

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/harness/manual"
 	"quorate/internal/harness/testenv"
 )
 
@@ -30,7 +29,7 @@ func redisPrimaryConf(t *testing.T) string {
 func TestRedisPrimary(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "redis-server", "redis-cli")
-	s := &pgSite{desk: newDesk(t, "", []manual.Step{{Command: "clusterctl init"}})} // without a cluster
+	s := newStandaloneSite(t)
 	conf := s.write("redis.conf", redisPrimaryConf(t))
 	startRedis := func(host, role string) {
 		s.sh(host, "trap '' HUP; setsid -f redis-server --dir /run --save '' --protected-mode no "+

@@ -13,7 +13,6 @@ bootstrap:
     ttl: 20
     loop_wait: 2
     retry_timeout: 5
-    synchronous_mode: true
     postgresql: {use_pg_rewind: true}
   initdb: [data-checksums, no-sync, {wal-segsize: "1"}]
 postgresql:

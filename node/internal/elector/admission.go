@@ -91,6 +91,7 @@ func (e *Elector) Alike() bool {
 type traffic struct {
 	at       time.Duration // the last packet
 	from     netip.Addr
+	priority uint8
 	isolated bool                         // the packet has the priority of an isolated MASTER
 	refused  uint64                       // adverts rejected under this configuration
 	foreign  uint64                       // adverts rejected because the sender is not a member
@@ -139,7 +140,9 @@ func (e *Elector) recipient(key vridKey, p vrrp.Packet) *instance {
 func (i *instance) receive(e *Elector, p vrrp.Packet) {
 	awaited, inherited := i.awaitsLease(e), i.start.listening
 	priority, _ := p.Priority()
-	i.rx.at, i.rx.from, i.rx.isolated = e.now, p.Src, i.truePriority(e, p.Src, priority) != priority
+	i.rx.at, i.rx.from, i.rx.priority = e.now, p.Src, priority
+	i.rx.isolated = i.truePriority(e, p.Src, priority) != priority
+	i.hearPredecessor(e)
 	if r := e.routers.bySender[sender{i.key(), p.Src}]; r != nil {
 		r.received = e.now
 	}

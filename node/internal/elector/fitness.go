@@ -171,7 +171,7 @@ func (i *instance) ownerAnswered(e *Elector, a peers.OwnerFitness) {
 // contest returns the policy's input about fitness.
 func (i *instance) contest(e *Elector) policy.Contest {
 	r, wait := &i.rival, e.cluster().FlowsWait
-	c := policy.Contest{Own: i.fitness(e), Weakened: r.weakened, Bounded: wait.Set,
+	c := policy.Contest{Own: i.fitness(e), Weakened: r.weakened, Bounded: wait.Set, Succession: i.succession,
 		WaitOver: e.sync.until != 0 && e.now >= e.sync.until || wait.Set && wait.V == 0}
 	c.Steady = r.outranked && i.ownerIsSteady(e)
 	c.Foreign = r.src.IsValid() && e.peers.Members.Name(r.src) == ""

@@ -43,6 +43,8 @@ type instance struct {
 	rival    rival
 	isolated isolated
 
+	succession policy.Succession
+
 	start startup
 	host  instanceHost
 	fence leaseDeadline
@@ -179,7 +181,6 @@ func (i *instance) evaluate(e *Elector) {
 		i.follow.on = false
 	}
 	i.own.tracks, i.own.groupTracks = i.tracks(e), i.groupTracks(e)
-	wasUnconfirmed := i.own.unconfirmed
 	i.own.unconfirmed = i.unconfirmed(e)
 	d := i.decide(e, nil)
 	start := policy.Start{Inherited: adopt, Successor: successor}
@@ -217,7 +218,7 @@ func (i *instance) evaluate(e *Elector) {
 		i.own.next = d.Override
 		i.step(e, vrrp.SetPriority{Priority: sum.Priority, Detail: sum.Detail})
 	}
-	if i.started && (i.own.unconfirmed != wasUnconfirmed || i.follow.on || i.isolated.is) {
+	if i.started && (i.follows() != "" || i.m.Limits().ResignOften || i.follow.on || i.isolated.is) {
 		i.react(e, nil)
 	}
 	if i.started && i.m.State() == vrrp.Init && i.startDelay(e) == 0 { // a reload has removed the delay

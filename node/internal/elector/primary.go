@@ -18,6 +18,13 @@ func (i *instance) follows() string {
 	return ""
 }
 
+// followsScript reports whether the instance, or its sync group, may be MASTER only while a "primary" script passes.
+func (i *instance) followsScript(e *Elector, t *tracker) bool {
+	required := func(l vrrp.Tracked) bool { return l.Tracker == t.Tracker && l.Weight == 0 && !l.Reverse }
+	return t.script.Primary.V &&
+		slices.ContainsFunc(i.movesWith(), func(m *instance) bool { return slices.ContainsFunc(m.tracks(e), required) })
+}
+
 // standby returns the "primary" script that keeps the instance, or its sync group, in FAULT. It returns "" if
 // the instance also has a real fault.
 func (i *instance) standby() string {

@@ -16,7 +16,8 @@ func (e *Elector) suspend(why string) {
 	}
 	for _, t := range e.trackers {
 		if t.script != nil && why != "" {
-			t.Tracker, t.judged, t.stale, t.silence = vrrp.NewTracker(t.Config()), false, "", silence{}
+			t.Tracker, t.judged, t.stale = vrrp.NewTracker(t.Config()), false, ""
+			t.silence, t.pace = silence{}, pace{}
 		}
 	}
 	e.setSuspended(why)

@@ -24,6 +24,7 @@ type tracker struct {
 	judged  bool           // a result has decided the verdict, or confirmed that of init_fail
 	script  *config.Script // nil for other kinds
 	running bool
+	started time.Duration   // of the latest run
 	due     time.Duration   // next start
 	since   time.Duration   // of the verdict
 	exit    int             // of the last run
@@ -33,6 +34,7 @@ type tracker struct {
 	pushed  int64 // the generation that added or changed it, until it first passes
 	blamed  int64 // the same, unless it replaces a tracker that was failing: then that one's
 	silence silence
+	pace    pace
 }
 
 // TrackerStatus is what status shows of a vrrp_script, track_file and the like.
@@ -128,9 +130,7 @@ func (e *Elector) configureTrackers(c *config.Config) {
 			t.Tracker, t.judged, t.running, t.due, t.since, t.exit = old[at].Tracker, old[at].judged,
 				old[at].running, old[at].due, old[at].since, old[at].exit
 			t.pushed, t.blamed, t.stale, t.staleAt = old[at].pushed, old[at].blamed, old[at].stale, old[at].staleAt
-			if t.keepsIfSilent() {
-				t.silence = old[at].silence
-			}
+			t.started, t.silence, t.pace = old[at].started, old[at].silence, old[at].pace
 			t.Reconfigure(cfg)
 		} else if t.Tracker, t.due = vrrp.NewTracker(cfg), e.now; !e.causes.First {
 			t.pushed, t.blamed = e.generations.Number, e.generations.Number
@@ -205,13 +205,14 @@ func (e *Elector) tracker(kind vrrp.TrackKind, name string) *tracker {
 
 // deadline returns when the next run or the end of a delay is due.
 func (t *tracker) deadline() (time.Duration, bool) {
-	if t.silence.ends() {
-		return t.silence.doubtAt, true
+	if t.script == nil {
+		return t.Deadline()
 	}
-	if t.script != nil {
-		return t.due, !t.running
+	at := min(t.silence.deadline(), t.overdueTime())
+	if !t.running {
+		at = min(at, t.due)
 	}
-	return t.Deadline()
+	return at, at != never
 }
 
 func (t *tracker) tick(e *Elector) {
@@ -222,11 +223,11 @@ func (t *tracker) tick(e *Elector) {
 		}
 		return
 	}
-	if t.silence.ends() {
+	if t.silence.deadline() <= e.now && t.endSilence(e.now) {
 		e.causes.Timer(e.now)
-		t.stopKeeping(t.silence.detail)
 		t.changed(e)
 	}
+	t.checkOverdue(e)
 	if t.running || t.due > e.now {
 		return
 	}
@@ -238,7 +239,8 @@ func (t *tracker) tick(e *Elector) {
 	if timeout <= 0 {
 		timeout = interval
 	}
-	t.running = true
+	t.running, t.started = true, e.now
+	t.pace.await(e.now)
 	t.due = e.now + interval // from start to start; a run still going at that instant delays the next
 	question, _ := t.same.(string)
 	e.emit(event.RunScript{Script: t.script.Name, Command: t.script.Command, Check: t.script.Check,
@@ -267,16 +269,16 @@ func (e *Elector) scriptResult(ev event.ScriptResult) {
 			}
 		}(t.Detail())
 	}
-	if t := e.tracker(vrrp.TrackScript, ev.Script); t != nil && t.keepsIfSilent() {
-		defer t.updateSilence(e, ev)
+	if t := e.tracker(vrrp.TrackScript, ev.Script); t != nil {
+		defer t.noteAnswer(e, ev)
 	}
 	e.tracked(vrrp.TrackScript, ev.Script, func(t *tracker) bool {
 		t.running, t.exit, t.refusal = false, ev.ExitCode, ev.Refusal
 		was := t.stale
 		t.stale = ""
 		switch decided := t.Health() == vrrp.HealthGood || t.Health() == vrrp.HealthBad; {
-		case ev.Unanswered && t.keepsIfSilent() && t.Health() == vrrp.HealthGood:
-			return t.unanswered(e, event.ScriptOutcome(ev))
+		case t.withholds(e.now, ev):
+			return false
 		case t.script.Primary.V: // a host is the primary only while the script says so
 			if ev.ExitCode == 0 && t.Health() == vrrp.HealthGood { // this confirms the verdict of keepRole
 				t.judged, t.pushed = true, 0
@@ -313,6 +315,10 @@ func (t *tracker) changed(e *Elector) {
 	if t.script != nil {
 		e.moves++
 	}
+	if c.Role {
+		t.updateSuccession(e)
+		t.pace.overdue, t.pace.lost = false, false
+	}
 	if t.since = e.now; t.Health() == vrrp.HealthGood {
 		t.pushed = 0
 	}
@@ -348,9 +354,6 @@ func (e *Elector) badTrackers() (out []event.Condition) {
 			out = append(out, event.Condition{Kind: event.EventScriptStale, Subject: t.Config().Name, SinceAt: t.staleAt,
 				Text: fmt.Sprintf("vrrp_script %s cannot be run, so its last result (%s) stays in force: %s",
 					t.Config().Name, t.Health(), t.stale), Todo: t.remedy()})
-		}
-		if t.silence.reported {
-			out = append(out, t.silentCondition())
 		}
 		if t.Health() == vrrp.HealthDisabled {
 			out = append(out, event.Condition{Kind: event.EventScriptDisabled, Subject: t.Config().Name, Reported: true,

@@ -41,7 +41,9 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 		e.overrides.expire(i.own.override)
 		i.endSplitBrain(e, "this director released the VIP")
 	}
-	if t.To != vrrp.Master { // another host may now answer for the VIPs
+	if t.To == vrrp.Master {
+		i.succession.Deposed = false
+	} else { // another host may now answer for the VIPs
 		e.clearConditions(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPClaimed })
 	}
 	if t.To == vrrp.Master && !i.resumes() {
@@ -165,8 +167,8 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master && i.audit.due < never {
 		i.audit.due = min(i.audit.due, e.now+auditSoon) // find out how long there were two masters
 	}
-	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master && i.own.unconfirmed != "" {
-		i.doubtPrimary(e, n.Src.String()+" advertises "+i.cfg.Name) // a drained primary has priority 1 too
+	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master {
+		i.loseUnconfirmed(e) // a drained primary has priority 1 too
 	}
 	if n.Kind == vrrp.NoteLowerPriority || n.Kind == vrrp.NotePriorityZero {
 		i.expectConnectionsOf(e, n.Src)

@@ -93,6 +93,15 @@ type Contest struct {
 	Foreign  bool // the owner is no member, so it cannot be asked
 	WaitOver bool // flows_wait has passed since a preemption was first prevented
 	Bounded  bool // the file sets flows_wait
+	Succession
+}
+
+// Succession tells a database's new primary from the one that it has replaced, while the checks of both pass.
+type Succession struct {
+	// Outranks is the priority of an owner that was silent when this director was promoted, or 0.
+	Outranks uint8
+	// Deposed says that this director lost the VIP to its "primary" script, and may not have been a replica since.
+	Deposed bool
 }
 
 // Lease is what is known of the instance's lease.

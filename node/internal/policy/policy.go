@@ -102,6 +102,8 @@ func (in *Input) noPreempt() string {
 	switch answer := fitness.Judge(&in.Contest.Own, in.Contest.owner()); {
 	case in.Director.CrashLoop: // it would lose the VIP again at the next crash
 		return "this director's vrrp worker crashed repeatedly"
+	case in.Contest.Deposed && in.Primary:
+		return "this director was the primary before, and may not know that it was replaced"
 	case in.Isolation.Owner: // its adverts arrive, so plain VRRP would leave it alone
 		return "the owner has lowered its priority only because it reaches no other host"
 	case in.Contest.protectsOwner(answer):
@@ -179,7 +181,7 @@ func (in *Input) override() *event.VIPOrder {
 }
 
 // priority adds the tracking weights to base. A drain or an unconfirmed primary replaces the result, a
-// failed check suspends the raise of any other override, and the boost of a fast takeover is a lower bound.
+// failed check suspends the raise of any other override, and a fast takeover or a promotion sets a lower bound.
 func (in *Input) priority(base uint8, o *event.VIPOrder, checkFails bool) vrrp.Evaluation {
 	p := vrrp.Evaluate(base, in.Tracks)
 	why := ""
@@ -203,6 +205,9 @@ func (in *Input) priority(base uint8, o *event.VIPOrder, checkFails bool) vrrp.E
 		p.Detail = strings.TrimSuffix(why+", "+p.Detail, ", ")
 	}
 	p.Priority = max(p.Priority, in.Boost)
+	if former := min(in.Contest.Outranks, vrrp.PriorityOwner-2); in.Primary && former >= p.Priority {
+		p.Priority, p.Detail = former+1, "to outrank a former primary that returns"
+	}
 	return p
 }
 

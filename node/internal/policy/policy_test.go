@@ -44,6 +44,8 @@ func heldByPeer(in *Input)   { in.Lease.Holder = "d2" }
 func inGrace(in *Input)      { in.Lease.Grace = now + time.Second }
 func storeDown(in *Input)    { in.Lease.Problem = "no majority" }
 func unconfirmed(in *Input)  { in.Unconfirmed = "no answer" }
+func deposed(in *Input)      { in.Primary, in.Contest.Deposed = true, true }
+func promoted(in *Input)     { in.Primary, in.Contest.Outranks = true, 150 }
 func commit(in *Input)       { in.Commit = true }
 
 func masterAt(p uint8) fact       { return func(in *Input) { in.Router.MasterPriority = p } }
@@ -163,6 +165,10 @@ func TestPrecedence(t *testing.T) {
 		{"unconfirmed primary", []fact{master, unconfirmed}, "resign: no answer; priority 1"},
 		{"unconfirmed primary over failover and boost", []fact{master, unconfirmed, given(failover), boosted},
 			"resign: no answer; priority 1"},
+		{"a new primary outranks a silent one", []fact{promoted}, "priority 151"},
+		{"unconfirmed primary over its promotion", []fact{master, unconfirmed, promoted}, "resign: no answer; priority 1"},
+		{"a former primary does not preempt", []fact{deposed},
+			"no preempt: this director was the primary before, and may not know that it was replaced"},
 		{"drain over unconfirmed primary", []fact{master, unconfirmed, given(drain)}, drained},
 
 		// 2. May it hold the VIP?

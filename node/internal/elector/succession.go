@@ -1,0 +1,49 @@
+package elector
+
+import (
+	"time"
+
+	"quorate/node/internal/policy"
+	"quorate/vrrp"
+)
+
+// A primary that was replaced calls itself the primary until it learns of its successor. Its check passes meanwhile,
+// and all writes that it accepts are lost. Two rules keep the VIP with the successor:
+//
+//   - A director that is promoted while the owner is silent outranks that owner. A paused or cut-off owner may have no
+//     sign of its absence, but it yields to a higher priority.
+//   - An owner whose check has failed does not preempt when the check passes again, unless it was a replica meanwhile.
+
+// replicaAfter is how long a "primary" script must have failed promptly until its host counts as a replica. A
+// shorter failure may be a restart of the database, which a script cannot tell from a demotion.
+const replicaAfter = time.Minute
+
+// updateSuccession runs when the verdict of a "primary" script has changed, before the instances learn of it.
+func (t *tracker) updateSuccession(e *Elector) {
+	passes := t.Health() == vrrp.HealthGood
+	wasReplica := e.now-max(t.since, t.pace.lastSlow) >= replicaAfter && e.now-t.started <= t.pace.patience()
+	for _, i := range e.instances {
+		if !i.followsScript(e, t) {
+			continue
+		}
+		if !passes {
+			hadVIP := i.m.State() == vrrp.Master || t.pace.lost
+			i.succession = policy.Succession{Deposed: i.succession.Deposed || hadVIP}
+			continue
+		}
+		i.succession.Deposed = i.succession.Deposed && !wasReplica
+		otherOwns := i.rx.priority != vrrp.PriorityStop && i.rx.at >= i.tenure.Ended
+		if otherOwns && i.m.State() == vrrp.Fault {
+			i.succession.Outranks = max(i.rx.priority, i.m.Priority())
+		}
+	}
+}
+
+// hearPredecessor runs before an advert is handled. An owner that is heard before the takeover is not silent, so the
+// file's priorities apply.
+func (i *instance) hearPredecessor(e *Elector) {
+	if i.succession.Outranks != 0 && i.m.State() != vrrp.Master {
+		i.succession.Outranks = 0
+		i.evaluate(e)
+	}
+}
