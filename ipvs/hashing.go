@@ -147,7 +147,8 @@ func gcd(a, b int) int {
 }
 
 // KeepReservedWeights copies the reserved weights of an earlier model into m, which was read from
-// the kernel. The kernel does not report them.
+// the kernel. The kernel does not report them. If another program has set a weight to 0, the earlier
+// weight is the reserved one.
 func (m Model) KeepReservedWeights(earlier Model) {
 	for key, service := range m.services {
 		if service.settings.Scheduler != "mh" {
@@ -161,7 +162,7 @@ func (m Model) KeepReservedWeights(earlier Model) {
 			}
 			same := func(o destination) bool { return o.addr == d.addr && o.port == d.port }
 			if at := slices.IndexFunc(before, same); at >= 0 {
-				d.reserved = before[at].reserved
+				d.reserved = max(before[at].reserved, uint16(before[at].weight))
 			}
 		}
 	}

@@ -77,12 +77,35 @@ func (m Model) get(k Key) (Entry, bool) {
 	e := Entry{*in.settings, make([]Destination, len(in.destinations))}
 	e.Service.Key = k
 	for n, d := range in.destinations {
-		e.Destinations[n] = Destination{Addr: netip.AddrFrom16(d.addr).Unmap(), Port: d.port,
-			Weight: int(d.weight), ReservedWeight: int(d.reserved),
-			Forward: d.forward, Encap: Encap{d.encap, d.encapPort, d.checksum},
-			UpperThreshold: d.upper, LowerThreshold: d.lower}
+		e.Destinations[n] = d.expand()
 	}
 	return e, true
+}
+
+func (d destination) expand() Destination {
+	return Destination{Addr: netip.AddrFrom16(d.addr).Unmap(), Port: d.port,
+		Weight: int(d.weight), ReservedWeight: int(d.reserved),
+		Forward: d.forward, Encap: Encap{d.encap, d.encapPort, d.checksum},
+		UpperThreshold: d.upper, LowerThreshold: d.lower}
+}
+
+// Destination returns the model's version of a service's destination.
+func (m Model) Destination(s Service, d Destination) (_ Destination, found bool) {
+	list := m.services[s.Key.normal()].destinations
+	at, found := slices.BinarySearchFunc(list, forService(d, s),
+		func(have destination, want Destination) int { return byAddress(have.expand(), want) })
+	if !found {
+		return Destination{}, false
+	}
+	return list[at].expand(), true
+}
+
+// Reweighs reports whether planning e would edit a destination that has a weight above 0, and leave it with one.
+func (m Model) Reweighs(e Entry) bool {
+	return slices.ContainsFunc(e.Destinations, func(d Destination) bool {
+		have, _ := m.Destination(e.Service, d)
+		return have.Weight > 0 && d.Weight > 0 && have != forService(d.settings(), e.Service)
+	})
 }
 
 // Plan is [Plan] for the desired services and the managed keys alone. The model takes the

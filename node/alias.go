@@ -111,6 +111,7 @@ const (
 	EventIPVSDrift             = event.EventIPVSDrift
 	EventIPVSError             = event.EventIPVSError
 	EventIPVSLeft              = event.EventIPVSLeft
+	EventIPVSLowered           = event.EventIPVSLowered
 	EventIPVSMissing           = event.EventIPVSMissing
 	EventIPVSOK                = event.EventIPVSOK
 	EventIPVSRefused           = event.EventIPVSRefused
@@ -254,6 +255,7 @@ type (
 	ServerOrders      = event.ServerOrders
 	OrderDestinations = event.OrderDestinations
 	OrderPostponed    = event.OrderPostponed
+	LoweredWeights    = event.LoweredWeights
 	RecoveredServices = event.RecoveredServices
 	TableRead         = event.TableRead
 	TableFailed       = event.TableFailed

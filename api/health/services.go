@@ -178,7 +178,7 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 			remedies, todo = s.readyCommand(sv.On, rs.Server)
 			continue
 		}
-		if rs.Order != "" {
+		if rs.Order != "" && rs.Lowered == nil { // the director reports a lowered weight as a condition
 			ready, text := s.readyCommand(sv.On, rs.Server)
 			s.note(Healthy, problem.ServerOverride, sv.Service, fmt.Sprintf("%s: %s has an override (%s)", sv.Service,
 				rs.Server, rs.Order), "to return it to service: "+text).as(rs.Server).Remedies = ready

@@ -138,12 +138,22 @@ func overlap(cfg *config.Config, a, b node.ServerOrder) bool {
 // mergeServer returns a copy of list with o added. The list takes precedence over the overrides in below.
 func mergeServer(cfg *config.Config, below, list []node.ServerOrder, o node.ServerOrder) ([]node.ServerOrder, error) {
 	covered := node.ServersOf(cfg, o)
-	// Drop overrides that the new one covers completely, or whose server is no longer configured.
+	isPlain := func(o node.ServerOrder) bool { return o.Mode == "ready" && o.Weight == nil }
+	// A "ready" that clears no override is stored for a while, so that the directors restore a lowered weight.
+	signals := !o.Local && !slices.ContainsFunc(list, func(old node.ServerOrder) bool {
+		return !isPlain(old) && overlap(cfg, o, old)
+	})
+	all := slices.Concat(below, list)
 	list = slices.DeleteFunc(slices.Clone(list), func(old node.ServerOrder) bool {
+		masked := func(x node.ServerOrder) bool { return !isPlain(x) && overlap(cfg, old, x) }
+		return isPlain(old) && o.Time.Sub(old.Time) > time.Minute && !slices.ContainsFunc(all, masked)
+	})
+	// Drop overrides that the new one covers completely, or whose server is no longer configured.
+	list = slices.DeleteFunc(list, func(old node.ServerOrder) bool {
 		return !slices.ContainsFunc(node.ServersOf(cfg, old), func(x string) bool { return !slices.Contains(covered, x) })
 	})
 	masks := slices.ContainsFunc(slices.Concat(below, list), func(old node.ServerOrder) bool { return overlap(cfg, o, old) })
-	if o.Mode != "ready" || o.Weight != nil || masks {
+	if !isPlain(o) || masks || signals {
 		list = append(list, o.PerService(cfg)...)
 	}
 	if len(list) > rules.MaxOrders {

@@ -30,6 +30,7 @@ type Services struct {
 	pools     pools
 	table     *reconcile.Reconciler
 	vips      localVIPs
+	lowered   lowered
 	hashOrder hashOrder
 	tuning    tuning
 	expiry    expiry
@@ -65,7 +66,8 @@ func NewServices() *Services {
 	s.pools = pools{out: out, notifier: notifier{out: out}, doubts: doubts{out: out, readTableBy: s.table.ReadBy}}
 	s.checks = checks{out: out, pools: &s.pools, peers: peers{unreadable: map[string]bool{}}}
 	s.expiry.removed = map[connsync.Destination]bool{}
-	s.overrides = overrides{out: out, pools: &s.pools, readTableBy: s.table.ReadBy}
+	s.lowered = lowered{out: out, readTableBy: s.table.ReadBy, limits: map[ipvs.Key][]limit{}}
+	s.overrides = overrides{out: out, pools: &s.pools, lowered: &s.lowered, readTableBy: s.table.ReadBy}
 	return s
 }
 
@@ -80,6 +82,8 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 	switch ev := ev.(type) {
 	case event.RecoveredServices:
 		s.table.Recover(ev)
+	case event.LoweredWeights:
+		s.lowered.recover(ev.List)
 	case event.Configure:
 		s.configure(ev)
 	case event.ProbeResult:
@@ -111,7 +115,8 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.overrides.set(s.services, ev.List)
 	case event.TableRead:
 		s.claimMissing(ev.Table)
-		s.table.Read(now, ev.Table)
+		s.table.Read(now, ev.Table, s.lowered.accept)
+		s.lowered.read(ev.Table)
 		s.hashOrder.mark(s.services) // the model does not record the order of destinations
 		s.readDoubts(ev)
 		s.overrides.finishDrains(ev.Table, &s.connSync)
@@ -156,6 +161,7 @@ func (s *Services) settle(now time.Duration) {
 		s.connSync.update(&s.out, s.table, s.checks.peers.members.Names, s.services)
 	}
 	s.plan()
+	s.lowered.save()
 	s.endStall()
 	s.updateFitness()
 	if s.table.Known() {
@@ -243,15 +249,24 @@ func (s *Services) plan() {
 	if !s.table.WantsPlan(len(s.pools.changed) > 0 || s.routing.planned != s.routing.configured) || s.vips.undecided() {
 		return
 	}
-	list := s.pools.takeChanged()
+	list := s.pools.changed
 	if s.table.WantsAll() {
 		list = s.services
 	}
 	want := make(ipvs.Table, 0, len(list))
 	for _, v := range list {
+		first := len(want)
 		want = v.appendEntries(want, s.out.now, &s.vips)
+		s.lowered.apply(v, want[first:])
+	}
+	for _, e := range each(want) {
+		addFallback(e)
 	}
 	want = slices.DeleteFunc(want, func(e ipvs.Entry) bool { return s.joined.left[e.Service.Key] })
+	if s.table.ReadsFirst(s.out.now, want) {
+		return
+	}
+	s.pools.clearChanged()
 	s.hashOrder.mark(list)
 	if len(s.services) > 0 {
 		s.expiry.decide(s.expiry.stalls || len(s.pools.doubts.services) > 0)
@@ -288,5 +303,6 @@ func (s *Services) Conditions(now time.Duration) []event.Condition {
 		s.pools.uplinks.conditions(now),
 		s.pools.flaps.conditions(now, s.byName),
 		s.routing.conditions(),
+		s.lowered.conditions(),
 		s.table.Conditions(now))
 }

@@ -19,6 +19,7 @@ import (
 type overrides struct {
 	out         *outbox
 	pools       *pools
+	lowered     *lowered
 	readTableBy func(time.Duration) // requests connection counts for finishDrains
 	list        []event.ServerOrder
 	drains      []drain
@@ -35,7 +36,9 @@ func (o *overrides) set(services []*service, list []event.ServerOrder) {
 		names := o.namesOf(v)
 		var changes []change
 		for k, r := range each(v.servers) {
-			if to := findOverride(list, r.endpoint(), names); !sameOverride(r.override, to) {
+			to := findOverride(list, r.endpoint(), names)
+			expired := to == nil && !hasEffect(r.override)
+			if !sameOverride(r.override, to) && !expired {
 				changes = append(changes, change{k, to})
 			} else {
 				r.override = to // an adopted override has the same effect, but is no longer local
@@ -57,6 +60,9 @@ func (o *overrides) set(services []*service, list []event.ServerOrder) {
 // apply sets a server's override, or clears it if to is nil.
 func (o *overrides) apply(v *service, k int, to *event.ServerOrder) {
 	r := &v.servers[k]
+	if r.lowered != nil || !to.TakesOut() && v.pool.Line(o.out.now, k).Weight > 0 {
+		r.reclaimed = o.lowered.reclaim()
+	}
 	r.override, r.drained = to, false
 	o.drains = slices.DeleteFunc(o.drains, func(d drain) bool { return d.service == v && d.server == k })
 	v.pool.Step(o.out.now, checker.Ordered{Server: k, Order: poolOrder(to)})

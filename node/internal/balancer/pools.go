@@ -139,11 +139,11 @@ func (v *service) recount() {
 	for k, r := range each(v.servers) {
 		if v.pool.Up(k) {
 			v.up++
-			if r.override.TakesOut() {
+			if r.isTakenOut() {
 				v.takenOut++
 			}
 		}
-		if hasEffect(r.override) {
+		if hasEffect(r.override) || r.lowered != nil {
 			v.overridden++
 		}
 	}
@@ -156,11 +156,9 @@ func (p *pools) markChanged(v *service) {
 	}
 }
 
-func (p *pools) takeChanged() []*service {
-	list := p.changed
-	for _, v := range list {
+func (p *pools) clearChanged() {
+	for _, v := range p.changed {
 		v.changed = false
 	}
 	p.changed = nil
-	return list
 }

@@ -23,6 +23,11 @@ func (s *Services) configure(ev event.Configure) {
 	generation := int32(ev.Generation)
 	if first {
 		generation = 0 // nothing counts as added or edited
+	}
+	if ev.Reload {
+		s.lowered.reloaded = s.lowered.reclaim()
+	}
+	if first || ev.Reload && len(s.lowered.limits) > 0 {
 		s.table.Invalidate()
 	}
 
@@ -214,7 +219,7 @@ func (a *addition) inheritServers() {
 		if at, found := index[r.endpoint()]; found {
 			old := &a.old.servers[at]
 			a.oldIndex[k] = at
-			r.override, r.drained, r.changedAt = old.override, old.drained, old.changedAt
+			r.override, r.drained, r.changedAt, r.reclaimed = old.override, old.drained, old.changedAt, old.reclaimed
 			r.unsure, r.inTable, r.inDoubt, r.doubtEnds = old.unsure, old.inTable, old.inDoubt, old.doubtEnds
 			r.hasFailed, r.took, r.checkedAt, r.misses = old.hasFailed, old.took, old.checkedAt, old.misses
 		}
@@ -234,6 +239,9 @@ func (s *Services) adopt(a *addition, starts []pendingStart) []pendingStart {
 		old := a.oldServer(k)
 		if old == nil {
 			r.changedAt, r.override = s.out.now, findOverride(s.overrides.list, r.endpoint(), names)
+		}
+		if old != nil && old.cfg.Weight.V != r.cfg.Weight.V {
+			r.reclaimed = s.lowered.reclaim()
 		}
 		r.detail = NotChecked
 		if len(r.checks) == 0 {

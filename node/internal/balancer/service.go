@@ -51,6 +51,8 @@ type server struct {
 	detail    string             // explains its state
 	failures  map[int32]string   // with several checks: why each failing one fails, by index
 	override  *event.ServerOrder // nil: none
+	lowered   *int               // its weight, if that was lowered in the kernel
+	reclaimed uint32             // see lowered.reclaim
 	changedAt time.Duration      // when it went up or down
 	took      time.Duration      // the last probe
 	checkedAt time.Duration      // when it ended
@@ -132,7 +134,7 @@ func fileOrder(a, b *service) int { return cmp.Compare(a.index, b.index) }
 // appendEntries appends the service's desired entries to t.
 func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs) ipvs.Table {
 	list := make([]ipvs.Destination, 0, len(v.servers))
-	maglev, quiesced := v.cfg.LBAlgo.V == "mh", false
+	maglev := v.cfg.LBAlgo.V == "mh"
 	add := func(d ipvs.Destination, weight int) {
 		if maglev { // so a server at weight 0 has the same slots on every director
 			d.ReservedWeight = min(max(d.Weight, 1), ipvs.MaxWeight)
@@ -156,20 +158,26 @@ func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs
 	if maglev {
 		ipvs.BalanceMH(list)
 	}
-	for k := range list {
-		quiesced = quiesced || list[k].Weight == 0
-	}
 	for _, f := range v.frontends {
 		if v.cfg.OwnerOnly && f.FWMark == 0 && !vips.present[f.Addr] {
 			continue
 		}
-		if quiesced && (f.Scheduler == "sh" || f.Scheduler == "mh") {
-			// Otherwise clients that hash to a server of weight 0 are refused (ip_vs_sh.c, ip_vs_mh.c).
-			f.Flags |= ipvs.SchedFallback
-		}
 		t = append(t, ipvs.Entry{Service: f, Destinations: list})
 	}
 	return t
+}
+
+// addFallback keeps the kernel from refusing the clients that hash to a server of weight 0 (ip_vs_sh.c, ip_vs_mh.c).
+func addFallback(e *ipvs.Entry) {
+	canFallBack := e.Service.Scheduler == "sh" || e.Service.Scheduler == "mh"
+	if canFallBack && slices.ContainsFunc(e.Destinations, func(d ipvs.Destination) bool { return d.Weight == 0 }) {
+		e.Service.Flags |= ipvs.SchedFallback
+	}
+}
+
+// isTakenOut reports whether an override or a lowered weight keeps new clients away.
+func (r *server) isTakenOut() bool {
+	return r.override.TakesOut() || r.lowered != nil && *r.lowered == 0
 }
 
 // is reports whether a destination of the server's service is the server. Without NAT, the table has the port of the

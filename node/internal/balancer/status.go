@@ -40,9 +40,11 @@ type RealServerStatus struct {
 	// probe succeeded.
 	Doubted bool `json:"doubted,omitempty"`
 	// Order describes its override: "drain since 2026-12-19 12:00 UTC, by root, kernel update".
-	Order     string        `json:"order,omitempty"`
-	Taken     bool          `json:"taken_out,omitempty"` // the override keeps new clients away
-	Since     time.Time     `json:"since,omitzero"`      // when Up last changed; the driver derives it from ChangedAt
+	Order string `json:"order,omitempty"`
+	Taken bool   `json:"taken_out,omitempty"` // the override keeps new clients away
+	// Lowered is its weight on this director, if that was lowered with ipvsadm. Order and Taken then say so too.
+	Lowered   *int          `json:"lowered_weight,omitempty"`
+	Since     time.Time     `json:"since,omitzero"` // when Up last changed; the driver derives it from ChangedAt
 	ChangedAt time.Duration `json:"-"`
 	Detail    string        `json:"detail"`
 	Took      time.Duration `json:"took_ns,omitempty"` // duration of the last probe

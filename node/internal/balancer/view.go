@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -202,7 +203,7 @@ func (s *Services) status(v *service, here func(netip.Addr) bool) ServiceStatus 
 	for k, r := range each(v.servers) {
 		st := RealServerStatus{Server: r.name(), Weight: r.cfg.Weight.V, Up: v.pool.Up(k),
 			ChangedAt: r.changedAt, Detail: s.describe(v, k), Added: int64(r.addedIn), Order: r.describeOverride(),
-			Taken: r.override.TakesOut(), Took: r.took, Misses: r.misses}
+			Taken: r.isTakenOut(), Lowered: r.lowered, Took: r.took, Misses: r.misses}
 		for _, c := range each(r.checks) {
 			row.Patience = max(row.Patience, detectionTime(c.cfg))
 			if c.shared == nil {
@@ -232,6 +233,9 @@ func (s *Services) describe(v *service, k int) string {
 }
 
 func (r *server) describeOverride() string {
+	if r.lowered != nil {
+		return fmt.Sprintf("weight %d, set with ipvsadm", *r.lowered)
+	}
 	if !hasEffect(r.override) {
 		return ""
 	}

@@ -17,6 +17,8 @@ type Configure struct {
 	Generation int64 // 0 when standalone
 	// no configuration is available yet, so what a previous worker left in the kernel stays
 	None bool
+	// an administrator has asked for it with SIGHUP
+	Reload bool
 }
 
 // String names the configuration in reports.

@@ -112,6 +112,8 @@ const (
 	EventIPVSError EventKind = "ipvs.error"
 	// IPVS services were left in place for another load balancer daemon on this host.
 	EventIPVSLeft EventKind = "ipvs.left"
+	// The weight of a real server was lowered outside clusterd, as with ipvsadm, and stays so.
+	EventIPVSLowered EventKind = "ipvs.lowered"
 	// The kernel has no IPVS support.
 	EventIPVSMissing EventKind = "ipvs.missing"
 	// An earlier IPVS error has cleared.
@@ -295,6 +297,8 @@ const (
 	EventVRRPStop EventKind = "vrrp.stop"
 	// A VIP is configured on this host although this director is not its owner.
 	EventVRRPStray EventKind = "vrrp.stray"
+	// Strict mode makes the owner drop all packets for an instance's VIPs.
+	EventVRRPStrict EventKind = "vrrp.strict"
 	// Two routers both claim to be the address owner (priority 255). For split brain, see vrrp.double.
 	EventVRRPTwoOwners EventKind = "vrrp.two-owners"
 	// Other directors cannot resolve a VIP to its owner with ARP or neighbour discovery.

@@ -66,6 +66,11 @@ func (w *worker) Act(a node.Action) {
 		if !same || len(a.Keys)+len(a.Down) < 1000 {
 			w.saveCheckpoint()
 		}
+	case node.LoweredWeights:
+		if dir := w.cfg.RunDir; dir != "" {
+			setError := w.loop.ErrorSink()
+			w.table.Do(func(ipvs.Backend) { setError("checkpoint of weights", checkpoint.SaveWeights(dir, a)) })
+		}
 	case node.Notify:
 		w.notifiers.Notify(a)
 		w.snmp.Trap(&w.loop.Current().Global, keepalived.CheckTrap(&w.loop.Current().Global, a))

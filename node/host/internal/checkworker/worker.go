@@ -112,6 +112,11 @@ func Run(ctx context.Context, cfg Config) error {
 				"checker worker restarted", "error", err)
 		}
 		w.machine.Step(clock.Instant(), left)
+		weights, err := checkpoint.RecoverWeights(cfg.RunDir)
+		if err != nil {
+			cfg.Log.Warn("cannot load the weights that were lowered with ipvsadm, so they are restored", "error", err)
+		}
+		w.machine.Step(clock.Instant(), weights)
 		w.recoverRoutes()
 		w.recoverPath()
 	}

@@ -78,7 +78,7 @@ func (l *Loop) apply(got loaded) {
 	case got.err != nil:
 		l.report.Event(node.Entry{Event: node.EventConfigFailed, Detail: got.err.Error(), Warn: true})
 	}
-	l.use(node.Configure{Config: got.cfg, Generation: got.gen})
+	l.use(node.Configure{Config: got.cfg, Generation: got.gen, Reload: got.reload})
 }
 
 // checkNamespace rejects a change of network namespace at a reload, as keepalived does.

@@ -31,6 +31,7 @@ type loaded struct {
 	gen    int64
 	err    error
 	usable bool // cfg can run despite err
+	reload bool // for SIGHUP
 }
 
 // loader reads and parses configurations in the background. A new request replaces a pending one.
@@ -77,6 +78,7 @@ func (l *loader) run(ctx context.Context) {
 
 func (l *loader) read(r request) (got loaded) {
 	if !r.apply {
+		got.reload = true
 		got.cfg, got.gen, got.err = l.cfg.Load()
 		got.usable = got.cfg != nil && got.err != nil && !errors.As(got.err, new(*FatalError))
 		if got.cfg == nil && got.err == nil {

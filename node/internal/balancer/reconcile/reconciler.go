@@ -14,6 +14,8 @@ const (
 	readInterval = 30 * time.Second
 	retryFailed  = 5 * time.Second
 	retryMissing = time.Minute // the kernel has no IPVS
+	// maxReadFirst is up to how many real servers the table is read before each change of a weight.
+	maxReadFirst = 2000
 )
 
 // Output receives a Reconciler's actions and journal entries.
@@ -28,12 +30,14 @@ type Reconciler struct {
 	configured  bool // without a configuration, what an earlier worker left in the kernel stays
 	hasServices bool
 
-	model   ipvs.Model
-	known   bool // the model is valid
-	stale   bool // the model includes rejected operations, so the next plan needs a read first
-	reading bool // a ReadTable is outstanding
-	readAt  time.Duration
-	invalid bool // any service may differ from the model
+	model    ipvs.Model
+	known    bool // the model is valid
+	stale    bool // the model includes rejected operations, so the next plan needs a read first
+	reading  bool // a ReadTable is outstanding
+	readAt   time.Duration
+	lastRead time.Duration
+	large    bool // it had more than maxReadFirst real servers
+	invalid  bool // any service may differ from the model
 
 	managed  []ipvs.Key // installed and not yet deleted, sorted
 	released []ipvs.Key // given up since the last plan; another virtual server may claim them
@@ -200,38 +204,73 @@ func sortedSet(keys []ipvs.Key) []ipvs.Key {
 	return slices.Compact(keys)
 }
 
+// ReadsFirst asks for a read if want would overwrite a weight that may have been lowered since the last one.
+// Plan must then wait for the read.
+func (r *Reconciler) ReadsFirst(now time.Duration, want ipvs.Table) bool {
+	if r.lastRead == now || r.large || !slices.ContainsFunc(want, r.model.Reweighs) {
+		return false
+	}
+	r.reading = true
+	r.out.Emit(event.ReadTable{})
+	return true
+}
+
+// Accept reports whether a weight that another program has set is no drift.
+type Accept func(service ipvs.Key, planned, found ipvs.Destination) bool
+
 // Read replaces the model with the kernel's table.
-func (r *Reconciler) Read(now time.Duration, t ipvs.Table) {
-	trusted := r.known && !r.stale && r.failure.Err == ""
+func (r *Reconciler) Read(now time.Duration, t ipvs.Table, accept Accept) {
+	next := ipvs.NewModel(t)
+	next.KeepReservedWeights(r.model)
+	changed := r.model.Changed(next, r.managed)
+	if r.known {
+		planned, found := r.model.Table(changed), next.Table(changed)
+		r.acceptWeights(planned, next, accept)
+		if !r.stale {
+			r.reportDrift(now, ipvs.Plan(planned, found, changed))
+		}
+	}
+	r.invalid = r.invalid || !r.known || r.stale || len(changed) > 0
 	if r.failure.Err != "" {
 		r.out.Report(event.Entry{Event: event.EventIPVSOK, Detail: "the IPVS table can be read again"})
 	}
 	r.reading, r.known, r.stale, r.failure = false, true, false, event.TableFailed{}
-	next := ipvs.NewModel(t)
-	next.KeepReservedWeights(r.model)
-	if !trusted || r.reportDrift(now, next) {
-		r.invalid = true
-	}
 	if !r.invalid && len(r.checkpoint.saved.Keys) != len(r.managed) {
 		r.checkpoint.requestKeys(r.out, r.managed, nil) // the deletions are confirmed
 	}
-	r.model, r.readAt = next, now+readInterval
+	servers := 0
+	for _, e := range t {
+		servers += len(e.Destinations)
+	}
+	r.model, r.lastRead, r.readAt, r.large = next, now, now+readInterval, servers > maxReadFirst
 	r.count.reset(now, t)
 }
 
-// reportDrift reports whether another program changed a managed service, and logs it.
-func (r *Reconciler) reportDrift(now time.Duration, actual ipvs.Model) bool {
-	keys := r.model.Changed(actual, r.managed)
-	if len(keys) == 0 {
-		return false
+// acceptWeights copies the accepted weights of actual into planned.
+func (r *Reconciler) acceptWeights(planned ipvs.Table, actual ipvs.Model, accept Accept) {
+	rejected := r.rejected.edits() // the model has their weights, but the kernel does not
+	for _, e := range planned {
+		for k := range e.Destinations {
+			d := &e.Destinations[k]
+			found, there := actual.Destination(e.Service, *d)
+			differs := there && found.Weight != d.Weight && !rejected[e.Service.Key]
+			if differs && accept(e.Service.Key, *d, found) {
+				d.Weight, d.ReservedWeight = found.Weight, found.ReservedWeight
+			}
+		}
 	}
-	ops := ipvs.Plan(r.model.Table(keys), actual.Table(keys), keys)
+}
+
+// reportDrift logs the operations that undo another program's changes, if there are any.
+func (r *Reconciler) reportDrift(now time.Duration, ops []ipvs.Op) {
+	if len(ops) == 0 {
+		return
+	}
 	r.drifts = append(r.drifts[max(0, len(r.drifts)-event.RepairsMany+1):], now)
 	r.out.Report(event.Entry{Event: event.EventIPVSDrift, Warn: true, Repaired: "service",
 		Detail: fmt.Sprintf("another program changed the IPVS table; clusterd is making %s to restore it, "+
 			"starting with: %s",
 			event.Plural(len(ops), "change"), ops[0])})
-	return true
 }
 
 // Counted schedules a read if the number of services is not the expected one.

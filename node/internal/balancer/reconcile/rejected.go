@@ -34,6 +34,17 @@ func (list rejections) index() map[ipvs.Op]int {
 	return index
 }
 
+// edits returns the services in which the kernel has refused to edit a destination.
+func (list rejections) edits() map[ipvs.Key]bool {
+	keys := map[ipvs.Key]bool{}
+	for _, x := range list {
+		if x.Op.Kind == ipvs.EditDestination {
+			keys[x.Op.Service.Key] = true
+		}
+	}
+	return keys
+}
+
 // Rejected records operations that the kernel refused.
 func (r *Reconciler) Rejected(now time.Duration, list ipvs.Refused) {
 	index, reported := r.rejected.index(), map[ipvs.Key]bool{}
