@@ -182,7 +182,7 @@ var table = []Spec{
 	{RouteDrained, Warning, Redundancy, notifies, "all directors are drained, and have withdrawn a route", nil},
 	{"route.withheld", Warning, Redundancy, notifies, "a route has not reached a router yet", nil},
 	{"script.disabled", Warning, Redundancy, notifies, "a tracked script cannot be started", nil},
-	{"script.stale", Warning, Redundancy, notifies, "a built-in check cannot be run or gets no answer, so its result is old", nil},
+	{"script.stale", Warning, Redundancy, notifies, "a built-in check cannot be run, so its result is old", nil},
 	{"script.stops-keepalived", Warning, Redundancy, notifies, "a script stops keepalived, not clusterd", nil},
 	{"service.address", Warning, Clients, notifies, "no director holds a service's address", nil},
 	{"store.closed", Warning, Management, notifies, "a director's store is not open", []Code{"config.behind"}},

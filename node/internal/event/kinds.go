@@ -200,7 +200,7 @@ const (
 	EventScriptDisabled EventKind = "script.disabled"
 	// A vrrp_script is failing.
 	EventScriptDown EventKind = "script.down"
-	// A built-in check of a vrrp_script cannot be run or gets no answer, so its last result stays in force.
+	// A built-in check of a vrrp_script cannot be run, so its last result stays in force.
 	EventScriptStale EventKind = "script.stale"
 	// A script has a command that stops keepalived but not clusterd.
 	EventScriptStopsKeepalived EventKind = "script.stops-keepalived"
