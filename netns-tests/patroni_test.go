@@ -68,7 +68,7 @@ func TestPatroni(t *testing.T) {
 	t.Log("Patroni stalls on both hosts")
 	s.undisturbed(func() {
 		s.signal("STOP", "d1", "d2")
-		time.Sleep(3 * time.Second) // less than keep_if_silent bridges
+		time.Sleep(2 * time.Second) // keep_if_silent counts its 5 s from the last pass, up to a second earlier
 		s.signal("CONT", "d1", "d2")
 	})
 	s.changes("switchover", s.switchOver, func() {})
