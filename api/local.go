@@ -85,6 +85,7 @@ type LocalPushRequest struct {
 	Strict    bool              `json:"strict,omitempty"`
 	DryRun    bool              `json:"dry_run,omitempty"`
 	ForceVRID bool              `json:"force_vrid,omitempty"`
+	Masked    bool              `json:"restore_masks,omitempty"` // see PushRequest
 	// Force accepts a change of the advert format, and the removal of most real servers.
 	Force bool `json:"force,omitempty"`
 }

@@ -38,7 +38,7 @@ func cutAtOrigin(text string) (before, rest string) {
 // numbers of the others stay those that logs and findings name.
 func WithOrigin(g cluster.Generation) string {
 	text := g.Files[g.Main]
-	if g.Hash == "" { // who asked may not push it anyway, as its passwords are masked
+	if g.Hash == "" { // only an admin gets the hash
 		return text
 	}
 	line := fmt.Sprintf("# made from generation %d (%.*s); clusterctl push reads this line", g.Number,

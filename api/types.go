@@ -183,6 +183,9 @@ type PushRequest struct {
 	// Packed has them instead, see [Bundle]; Known is what it was.
 	Packed []byte             `json:"packed,omitempty"`
 	Known  cluster.Generation `json:"-"`
+	// Masked declares that the files have masks. A director restores them in any case, but one that cannot do so does
+	// not know this field, and so refuses the request.
+	Masked bool `json:"restore_masks,omitempty"`
 	// Again is the generation whose files are pushed, instead of Main and Files: who goes back need
 	// not know the passwords in them.
 	Again int64 `json:"again,omitempty"`

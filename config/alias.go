@@ -81,13 +81,10 @@ var ErrTooLarge = source.ErrTooLarge
 const Stars = redact.Stars
 
 // MaskSecrets returns the files with Stars in place of every secret, also in comments and
-// variables. Parse rejects a masked password, so the result cannot be pushed by mistake.
+// variables. RestoreSecrets puts the secrets back.
 func MaskSecrets(files Files) Files { return redact.Files(files) }
 
-// Unmask restores the secrets in shown from the files that it was masked from.
-func Unmask(shown, from Files) Files { return redact.Unmask(shown, from) }
-
-// Secrets returns the words that MaskSecrets hides.
+// Secrets returns the words that MaskSecrets hides, and that other texts are unlikely to have by chance.
 func Secrets(files Files) []string { return redact.Secrets(files) }
 
 // Format returns a file in the standard layout, without changing its meaning. A file that FormatFile

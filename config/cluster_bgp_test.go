@@ -260,7 +260,7 @@ func TestBGPPasswordIsHidden(t *testing.T) {
 				t.Errorf("%s shows in\n%s", rest, out)
 			}
 		}
-		if !maps.Equal(Unmask(MaskSecrets(src), src), src) {
+		if !maps.Equal(Unmask(MaskSecrets(src), "k", src), src) {
 			t.Errorf("%s is not restored", rest)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
+	"quorate/config/internal/redact"
 	"quorate/config/internal/schema"
 	"quorate/config/internal/syntax"
 )
@@ -319,15 +320,15 @@ func (d *decoder) secret(s *syntax.Stmt) {
 
 // masked rejects the Stars that stand for a secret.
 func (d *decoder) masked(at Pos, kw string) {
-	d.Errorf(at, "masked-secret", kw, "use the real password; clusterctl get --show-secrets prints it",
+	d.Errorf(at, CodeMasked, kw, "use the real password; clusterctl get --show-secrets prints it",
 		"the value of %s is masked: it consists only of asterisks", kw)
 }
 
 // maskedPart reports Stars in a command or path. It only warns, so that a stored generation still
-// starts.
+// starts; see RejectNew.
 func (d *decoder) maskedPart(at Pos, kw, text string) {
-	if strings.Contains(text, Stars) {
-		d.Warnf(at, "masked-secret", kw, "use the real password; clusterctl get --show-secrets prints it",
+	if len(redact.Masks(text)) > 0 {
+		d.Warnf(at, CodeMasked, kw, "use the real password; clusterctl get --show-secrets prints it",
 			"%s contains the asterisks of a masked password", kw)
 	}
 }

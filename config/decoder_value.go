@@ -468,7 +468,7 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 			"keepalived before 2.3.2 processes backslashes twice, but quorate does so once, so this "+
 				"command may get different arguments")
 	}
-	d.maskedPart(at, kw, parts[0].Text)
+	d.maskedPart(at, kw, s.Rest.Text)
 	if len(parts) > 1 {
 		cmd.User = syntax.Literal(parts[1].Text)
 		if !parts[0].Quoted {

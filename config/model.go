@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"path"
 	"reflect"
-	"slices"
 	"time"
 
 	"quorate/config/internal/redact"
@@ -268,6 +267,9 @@ func (c *Config) Mask() {
 			}
 		}
 	}
+	for _, p := range c.TrackProcesses {
+		p.Process = Command{Argv: p.Process}.Masked().Argv
+	}
 	maskSettings(c.Settings)
 	maskCommands(reflect.ValueOf(c).Elem())
 }
@@ -284,7 +286,7 @@ func (s *Setting) Shown() []string {
 	return redact.InBlock(s.Block).Words(append([]string{s.Keyword}, s.Values...))[1:]
 }
 
-// maskCommands hides the passwords that commands are given.
+// maskCommands hides the arguments of commands.
 func maskCommands(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -308,11 +310,24 @@ func maskCommands(v reflect.Value) {
 	}
 }
 
-// Masked is a command without the passwords that it is given. What stands behind one without quotes
-// is its user and group.
+// Name returns the command's program, for messages.
+func (c Command) Name() string {
+	if len(c.Argv) == 0 {
+		return ""
+	}
+	return redact.Program(c.Argv[0])
+}
+
+// Masked returns the command with one Stars in place of its arguments. The user and the group are masked too, because
+// they are often arguments that lack quotes.
 func (c Command) Masked() Command {
-	n := len(c.Argv)
-	words := redact.Masker{}.Words(append(slices.Clone(c.Argv), c.User, c.Group))
-	c.Argv, c.User, c.Group = words[:n:n], words[n], words[n+1]
+	if len(c.Argv) > 0 {
+		c.Argv = []string{c.Name(), Stars}[:min(len(c.Argv), 2)]
+	}
+	for _, name := range []*string{&c.User, &c.Group} {
+		if *name != "" {
+			*name = Stars
+		}
+	}
 	return c
 }

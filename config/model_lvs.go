@@ -399,9 +399,9 @@ func (k *Check) mask() {
 	}
 }
 
-// ShownPath is the path without the passwords in it, for whoever may look.
+// ShownPath returns the path with Stars in place of its query, which may have a token.
 func (u *URL) ShownPath() string {
-	if !strings.ContainsAny(u.Path.V, "=:") {
+	if !strings.ContainsAny(u.Path.V, "?@") {
 		return u.Path.V
 	}
 	return redact.Masker{}.Words([]string{"path", u.Path.V})[1]

@@ -150,20 +150,6 @@ func checkShown(t *testing.T, name, text string) {
 	}
 }
 
-// Who was shown stars can compare all the same.
-func TestUnmask(t *testing.T) {
-	is := Files{"a": " auth_pass one\n#\n\tauth_pass two # x\n", "b": "auth_pass one\npriority 9"}
-	shown := MaskSecrets(is)
-	shown["b"] = strings.Replace(shown["b"], "9", "8", 1)
-	got := Unmask(shown, is)
-	if got["a"] != is["a"] || got["b"] != "auth_pass one\npriority 8" {
-		t.Errorf("%q", got)
-	}
-	if none := Unmask(shown, Files{}); none["a"] != shown["a"] {
-		t.Errorf("%q", none)
-	}
-}
-
 // What was shown in place of a password is not a password.
 func TestMaskedTextIsRefused(t *testing.T) {
 	text := "vrrp_instance X {\n interface eth0\n virtual_router_id 7\n priority 100\n virtual_ipaddress { 10.0.0.7 }\n authentication {\n auth_type PASS\n auth_pass " + Stars + "\n }\n}\n"

@@ -18,7 +18,7 @@ import (
 func (cfg *Config) SuggestBuiltIn() (out Diagnostics) {
 	for _, sc := range cfg.TrackedScripts() {
 		s := suggestion{conditions: []string{"no keepalived reads this file"}}
-		if !slices.Equal(sc.Command.Masked().Argv, sc.Command.Argv) || !s.command(sc.Command.Argv) {
+		if !s.command(sc.Command.Argv) || strings.Contains(s.path, "?") { // the note would show the query
 			continue
 		}
 		if sc.Primary.V && s.path == "" { // only an HTTP check could tell the roles apart

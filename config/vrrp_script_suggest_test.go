@@ -15,8 +15,8 @@ func TestSuggestBuiltIn(t *testing.T) {
 	for command, want := range map[string]string{
 		"/usr/bin/curl -fs http://127.0.0.1/": get + "status_code 200-399 } }",
 		"curl -s -o /dev/null 127.0.0.1":      get + "status_code 200-599 } }",
-		"curl -fsSm1 http://[::1]:8008/a/b.txt?c": "HTTP_GET { connect_ip ::1 connect_port 8008 connect_timeout 1 " +
-			"http_protocol 1.1 url { path /a/b.txt?c status_code 200-399 } }",
+		"curl -fsSm1 http://[::1]:8008/a/b.txt": "HTTP_GET { connect_ip ::1 connect_port 8008 connect_timeout 1 " +
+			"http_protocol 1.1 url { path /a/b.txt status_code 200-399 } }",
 		"curl --fail --insecure https://localhost": "SSL_GET { http_protocol 1.1 virtualhost localhost enable_sni " +
 			"url { path / status_code 200-399 } }",
 		"sh -c 'curl -f http://127.0.0.1 >/dev/null 2>&1 || exit 1'": get + "status_code 200-399 } }",

@@ -158,6 +158,7 @@ func trackerRules() []rule {
 		{block: P, keyword: "process", args: anyWords, set: func(d *decoder, s *syntax.Stmt) {
 			if _, ok := d.arg(s, 1, "program"); ok {
 				lastOf(d.cfg.TrackProcesses).Process = syntax.Texts(s.Words[1:])
+				d.maskedPart(s.Pos, "process", s.Text())
 			}
 		}},
 		{block: P, keyword: "full_command", set: flag(func(d *decoder) *Value[bool] { return &lastOf(d.cfg.TrackProcesses).FullCommand })},

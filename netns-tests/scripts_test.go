@@ -104,19 +104,13 @@ virtual_server %[3]v 80 {
 					started = append(started, fmt.Sprintf("%s%d", kind, sig))
 				}
 				stillRun("after its script")
-				if n := len(w.running("d1", "quorate-drain")); service && n != len(started)/3 {
-					t.Errorf("%d drain processes: the script service did not run the scripts", n)
+				if service && strings.Contains(w.logOf("d1"), "inside clusterd's sandbox") {
+					t.Error("the script service did not run the scripts")
 				}
 				w.endAll("d1", "clusterd", sig)
 				stillRun("after signal " + sig.String())
 			}
 			w.endAll("d1", ".beats", syscall.SIGKILL)
-			w.eventually(5*time.Second, "the drain processes exit", func() string {
-				if len(w.running("d1", "quorate-drain")) > 0 {
-					return "they run"
-				}
-				return ""
-			})
 		})
 	}
 }
@@ -162,8 +156,8 @@ vrrp_instance %s {
 	if err := w.lab.Host("d1").Link(false); err != nil {
 		t.Fatal(err)
 	}
-	shows(3*time.Second, "events", "exit 0: demoted", true)
-	shows(30*time.Second, "events", "exit 0: promoted", true)
+	shows(3*time.Second, "events", "fault: exit 0", true)
+	shows(30*time.Second, "events", "promote: exit 0", true)
 	shows(5*time.Second, "status", slow, false)
 
 	if err := w.lab.Host("d1").Link(true); err != nil {

@@ -115,6 +115,9 @@ func (s *Status) noPrimary(script string, all []verdict) {
 		"this is normal for a few seconds of a switchover. If it lasts, ask the database why it has no primary"+
 			roleHint(all[0].Check)+". If it has one, fix the check; for the history: clusterctl events "+
 			shellescape.Quote(script))
+	if all[0].Check == "" {
+		p.Todo += "; for the script's output, as root on a director: clusterctl probe " + shellescape.Quote(script)
+	}
 	p.Cause = Cause{Subject: script, Reasons: []problem.Reason{problem.PrimaryChanged}}
 	if s.Generation > 1 && !slices.ContainsFunc(all, func(v verdict) bool { return v.FailsSince != s.Generation }) {
 		since := fmt.Sprintf("; it has not passed since generation %d was pushed", s.Generation)

@@ -18,7 +18,7 @@ func misc(ctx context.Context, h Host, c *config.Check) checker.Result {
 	m := c.Misc
 	name := "program"
 	if len(m.Command.Argv) > 0 {
-		name = filepath.Base(m.Command.Argv[0])
+		name = filepath.Base(m.Command.Name())
 	}
 	exit, err := h.Run(ctx, m.Command, m.Timeout.V)
 	var missing NotStarted

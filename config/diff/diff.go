@@ -171,24 +171,14 @@ func (d *differ) fields(kind, object string, from, to reflect.Value, effect func
 		if name == "" || slices.Contains(skip, name) || identical(from.Field(i), to.Field(i)) {
 			continue
 		}
-		a, b := show(from.Field(i)), show(to.Field(i))
-		if a == b {
+		a, b := from.Field(i), to.Field(i)
+		if format(name, a, false) == format(name, b, false) {
 			continue
 		}
-		c := Change{Op: "change", Kind: kind, Object: object, Field: keywordOf(name), From: a, To: b}
-		if slices.Contains([]string{"AuthPass", "SMTPPassword", "Password", "Headers", "Webhooks"}, name) {
-			for _, s := range []*string{&c.From, &c.To} {
-				if *s != "" {
-					*s = config.Stars
-				}
-			}
-		}
+		c := Change{Op: "change", Kind: kind, Object: object, Field: keywordOf(name), From: format(name, a, true),
+			To: format(name, b, true)}
 		if h, is := from.Field(i).Interface().(*config.AuthHMAC); is {
 			c.From, c.To = h.Shown(), to.Field(i).Interface().(*config.AuthHMAC).Shown()
-		}
-		if name == "HTTP" { // has paths, and they may have passwords
-			f := config.MaskSecrets(config.Files{"from": a, "to": b})
-			c.From, c.To = f["from"], f["to"]
 		}
 		if effect != nil {
 			c.Effect = effect(name)
@@ -234,10 +224,28 @@ func keywordOf(field string) string {
 	return b.String()
 }
 
-// show is a value as text, without positions, so that two values are the same exactly when
+// show is a value as text, without its secrets.
+func show(v reflect.Value) string { return format("", v, true) }
+
+// secretFields are masked as a whole.
+var secretFields = []string{"AuthPass", "SMTPPassword", "Password", "Headers", "Webhooks"}
+
+// format is the value of a field as text, without positions. Unless masked is set, two values are the same exactly when
 // their texts are.
-func show(v reflect.Value) string {
+func format(field string, v reflect.Value, masked bool) string {
+	if masked && slices.Contains(secretFields, field) && format(field, v, false) != "" {
+		return config.Stars
+	}
 	switch x := v.Interface().(type) {
+	case []string:
+		if masked && field == "Process" {
+			v = reflect.ValueOf(config.Command{Argv: x}.Masked().Argv)
+		}
+	case config.URL:
+		if masked {
+			x.Path.V = x.ShownPath()
+			v = reflect.ValueOf(x)
+		}
 	case config.Pos:
 		return ""
 	case config.Address:
@@ -265,6 +273,9 @@ func show(v reflect.Value) string {
 	case config.Rule:
 		return x.Text
 	case config.Command:
+		if !masked {
+			return fmt.Sprintf("%q %q %q", x.Argv, x.User, x.Group)
+		}
 		x = x.Masked()
 		return strings.TrimSpace(strings.Join(x.Argv, " ") + " " + x.User + " " + x.Group)
 	case fmt.Stringer:
@@ -275,21 +286,21 @@ func show(v reflect.Value) string {
 		if v.IsNil() {
 			return ""
 		}
-		return show(v.Elem())
+		return format("", v.Elem(), masked)
 	case reflect.Slice, reflect.Array:
 		var parts []string
 		for i := range v.Len() {
-			parts = append(parts, show(v.Index(i)))
+			parts = append(parts, format("", v.Index(i), masked))
 		}
 		return strings.Join(parts, ", ")
 	case reflect.Struct:
 		if val := v.FieldByName("V"); val.IsValid() {
-			return show(val)
+			return format("", val, masked)
 		}
 		var parts []string
 		for i := range v.NumField() {
 			if name := v.Type().Field(i).Name; name != "Pos" && v.Type().Field(i).IsExported() {
-				if s := show(v.Field(i)); s != "" && s != "false" && s != "0" {
+				if s := format(name, v.Field(i), masked); s != "" && s != "false" && s != "0" {
 					parts = append(parts, keywordOf(name)+" "+s)
 				}
 			}

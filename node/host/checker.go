@@ -5,7 +5,6 @@ import (
 	"log/slog"
 
 	"quorate/checker"
-	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node/host/generations"
@@ -65,13 +64,4 @@ func RunChecker(ctx context.Context, cfg CheckerConfig) error {
 func Prober(g config.Global, p *notify.Policy) (run func(context.Context, *config.Check) checker.Result,
 	end func()) {
 	return checkworker.NewProber(g, p)
-}
-
-// ProberFor is Prober for the checks of one configuration. It also chooses their source addresses as the
-// checker worker does.
-func ProberFor(c *config.Config, p *notify.Policy) (run func(context.Context, *config.Check) checker.Result,
-	end func()) {
-	attempt, end := Prober(c.Global, p)
-	sources := probe.NewSources(c)
-	return func(ctx context.Context, k *config.Check) checker.Result { return attempt(ctx, sources.Apply(k)) }, end
 }

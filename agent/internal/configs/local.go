@@ -31,12 +31,20 @@ func (s *Service) HandlePushLocal(r *http.Request, q api.LocalPushRequest) (any,
 			"than 4096 characters", q.Main)
 	}
 	q.Files, q.Author = config.Files(q.Files).Decoded(), s.Auth.Author(r, q.Author)
+	if config.HasMasks(q.Files) {
+		running := "active"
+		if _, err := s.localConfig(); err == nil {
+			running = "local"
+		}
+		var err error
+		if q.Files, _, err = s.restoreSecrets(r.Context(), running, q.Main, q.Files); err != nil {
+			return nil, err
+		}
+	}
 	found := slices.DeleteFunc(config.Diagnostics(s.Check(api.CheckRequest{Main: q.Main, Files: q.Files,
 		ForceVRID: q.ForceVRID}).Diagnostics), func(d config.Diagnostic) bool { return d.Code == codeLocal })
 	if found.RejectNew(); found.HasErrors() || q.Strict && found.Count(config.Warning) > 0 {
-		return nil, &api.Error{Code: api.CodeInvalid, Diagnostics: found,
-			Message: "the configuration is refused: " + api.Findings(found),
-			Hint:    "nothing was changed; fix the reported problems and push again"}
+		return nil, refusal(found)
 	}
 	summary, err := s.Overrides.PushLocal(r.Context(), q)
 	return api.LocalPushResult{Node: s.Self.Name(), Config: summary, Diagnostics: found}, err

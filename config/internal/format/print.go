@@ -46,7 +46,8 @@ func newStatement(s *syntax.Stmt, secrets bool, m *redact.Masker) Statement {
 	d := Statement{Keyword: s.Keyword()}
 	if s.Def.HasOwnQuoting() {
 		if d.Text = syntax.Literal(s.Rest.Text); !secrets {
-			d.Text = redact.Hide(d.Text, m.Line(d.Text))
+			line := d.Keyword + " " + d.Text
+			d.Text = strings.TrimPrefix(redact.Hide(line, m.Line(line)), d.Keyword+" ")
 		}
 	} else {
 		words := syntax.Texts(s.Words)

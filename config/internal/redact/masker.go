@@ -10,27 +10,34 @@ import (
 )
 
 // Masker finds the secrets in consecutive lines of a file. It hides everything after a keyword that
-// takes a secret, including the comment, because a password may contain # or !. The zero value starts
-// at the top level.
+// takes a secret, including the comment, because a password may contain # or !. It also hides the
+// arguments of every command. The zero value starts at the top level.
 type Masker struct {
-	vars      map[string]bool // variables that hold a secret
-	depth     int             // braces opened since a block of secrets began
-	continued bool            // the next line continues the value of a secret variable
+	vars      variables
+	learning  bool // Line adds to vars.programs
+	depth     int  // braces opened since a block of secrets began
+	continued bool // the next line continues the value of a secret variable, or a command
 }
 
 // Span is a byte range of a line.
-type Span struct{ From, To int }
+type Span struct {
+	From, To  int
+	arguments bool // of a command
+}
 
 // Line returns the secrets in the next line.
 func (m *Masker) Line(text string) []Span {
-	l := lineMasker{Masker: m, text: strings.TrimRight(text, lex.Blanks+"\n\\"), atStart: true,
-		mysql: strings.Index(text, "mysql")}
+	l := lineMasker{Masker: m, text: strings.TrimRight(text, lex.Blanks+"\n\\"), atStart: true}
 	if m.continued {
 		m.continued = continues(text)
 		l.hide(0, len(l.text))
 		return l.out
 	}
 	for i := 0; i < len(l.text); {
+		if !l.known && isQuotedCommand(l.text[i:]) { // in a comment, in a variable, or after an unknown keyword
+			i = l.command(i)
+			continue
+		}
 		if l.separator(l.text[i]) {
 			i++
 			continue
@@ -44,8 +51,8 @@ func (m *Masker) Line(text string) []Span {
 		i = l.word(i, next)
 		l.atStart = false
 	}
-	m.continued = l.inVariable && continues(text)
-	if len(l.out) > 0 && len(l.lists) > 0 {
+	m.continued = (l.inVariable || l.unclosed) && continues(text)
+	if (len(l.out) > 0 || l.secretList) && len(l.lists) > 0 {
 		for _, s := range l.lists {
 			l.hide(s.From, s.To)
 		}
@@ -58,15 +65,16 @@ func (m *Masker) Line(text string) []Span {
 type lineMasker struct {
 	*Masker
 	text       string
-	comment    bool // after # or !
-	atStart    bool // a statement may start here
-	block      bool // the statement opens a block of secrets, if a { follows
-	inVariable bool // the line ends in the value of a secret variable
-	auth       int  // words since auth_type, inclusive
-	user       bool // the previous word was -u, which takes user:password
-	neighbor   bool // the line has a setting of a BGP neighbor
-	mysql      int  // offset of "mysql", whose -p takes a password; -1 if absent
-	lists      []Span
+	comment    bool   // after # or !
+	atStart    bool   // a statement may start here
+	block      bool   // the statement opens a block of secrets, if a { follows
+	inVariable bool   // the line ends in the value of a secret variable
+	auth       int    // words since auth_type, inclusive
+	unclosed   bool   // the line ends within the quotes of a command
+	known      bool   // the statement has a keyword whose value is no secret
+	neighbor   bool   // the line has a setting of a BGP neighbor
+	secretList bool   // a ~LST sets a variable that holds a secret
+	lists      []Span // the values of each ~LST
 	out        []Span
 }
 
@@ -74,7 +82,7 @@ type lineMasker struct {
 func (l *lineMasker) separator(c byte) bool {
 	switch {
 	case c == '#' || c == '!':
-		l.comment, l.atStart, l.auth = true, true, 0
+		l.comment, l.atStart, l.known, l.auth = true, true, false, 0
 	case c == '{' || c == '}':
 		switch {
 		case l.comment:
@@ -83,7 +91,7 @@ func (l *lineMasker) separator(c byte) bool {
 		case c == '}' && l.depth > 0:
 			l.depth--
 		}
-		l.atStart, l.block, l.auth = true, false, 0
+		l.atStart, l.block, l.known, l.auth = true, false, false, 0
 	case !lex.IsBlank(c) && c != '"' && c != '=':
 		return false
 	}
@@ -100,21 +108,41 @@ func (l *lineMasker) prefix(i, next int) (after int, ok bool) {
 		return next, true
 	case '~': // ~LST(P, a, b) auth_pass $P
 		if n := strings.IndexByte(l.text[i:], ')'); n > 0 {
-			l.lists = append(l.lists, Span{i + 1 + strings.IndexByte(l.text[i:i+n], '('), i + n})
+			l.list(i+1+strings.IndexByte(l.text[i:i+n], '('), i+n, strings.HasPrefix(word, "~LST"))
 			return i + n + 1, true
 		}
 	case '$':
 		switch {
 		case !strings.HasPrefix(strings.TrimLeft(l.text[next:], lex.Blanks), "="):
 			return 0, false
-		case l.vars[word[1:]] || isSecretName(word):
+		case l.vars.secrets[word[1:]] || isSecretName(word):
 			l.inVariable = true
 			l.hide(next, len(l.text))
 			return len(l.text), true
+		case l.vars.programs[word[1:]]:
+			l.inVariable = true
+			return l.command(next), true
 		}
 		return next, true
 	}
 	return 0, false
+}
+
+// list notes the values of a ~LST whose parentheses enclose text[from:to]. The numbers of a ~SEQ are no secrets.
+func (l *lineMasker) list(from, to int, isList bool) {
+	text := l.text[from:to]
+	skip := 0
+	if strings.HasPrefix(strings.TrimSpace(text), "{") { // several variables
+		skip = strings.IndexByte(text, '}') + 1
+	}
+	comma := strings.IndexByte(text[skip:], ',')
+	if !isList || comma < 0 {
+		return
+	}
+	for name := range strings.SplitSeq(text[:skip+comma], ",") {
+		l.secretList = l.secretList || l.vars.secrets[strings.Trim(name, lex.Blanks+"{}")]
+	}
+	l.lists = append(l.lists, Span{From: from + skip + comma + 1, To: to})
 }
 
 // word examines text[i:next] and returns the offset at which to continue.
@@ -130,16 +158,12 @@ func (l *lineMasker) word(i, next int) int {
 		name = name[:n]
 	}
 	names := isSecretName(name) || name == "key"
-	if k := strings.LastIndexAny(word, "?&"); k >= 0 && !l.atStart { // path /x?password=
-		name, value, colon, rest = word[k+1:], "", false, next
-		if slices.Contains([]string{"key", "apikey", "api_key", "auth", "sig", "signature"},
-			strings.ToLower(name)) {
-			name = "token"
-		}
+	if l.atStart {
+		l.known = !l.comment && name != "path" && schema.IsPublic(name)
 	}
-	user := l.user || strings.HasPrefix(word, "-u")
-	l.user = slices.Contains([]string{"-u", "--user", "-U", "--proxy-user"}, word)
 	switch {
+	case l.auth == 0 && l.depth == 0 && !isAuthPass(name) && l.startsCommand(name, l.text[rest:]):
+		next = max(next, l.command(rest))
 	case l.atStart && (normalize(name) == "httpheader" || name == "webhook"): // the first value stays visible
 		first := next + len(l.text[next:]) - len(strings.TrimLeft(l.text[next:], lex.Blanks+`"`))
 		from := wordEnd(l.text, first)
@@ -160,38 +184,14 @@ func (l *lineMasker) word(i, next int) int {
 		to := restOf(l.text, rest, l.comment)
 		l.hide(rest, to)
 		next = max(to, next)
-	case strings.Contains(word, "://") && WebhookSecretOffset(l.text[i:argEnd(l.text, i)]) > 0: // curl https://hooks.slack.com/x
-		url := l.text[i:argEnd(l.text, i)]
-		next = i + len(url)
-		l.hide(i+WebhookSecretOffset(url), i+len(strings.TrimRight(url, `'\`)))
-	case word == "-a" && strings.Contains(l.text[:i], "redis-cli"), word == "-p" && strings.HasSuffix(
-		strings.TrimRight(l.text[:i], lex.Blanks), "sshpass"):
-		rest += len(l.text[rest:]) - len(strings.TrimLeft(l.text[rest:], lex.Blanks))
-		next = argEnd(l.text, rest)
-		l.hide(rest, next)
-	case strings.HasPrefix(word, "-p") && len(word) > 2 &&
-		(l.mysql >= 0 && l.mysql < i || !isOrdinaryP(word[2:])): // -ps3cret
+	case !l.known && (isURL(l.text[i:argEnd(l.text, i)]) || !l.comment && !l.atStart && strings.Contains(word, "?")):
 		next = argEnd(l.text, i)
-		l.hide(i+2, next)
-	case user && colon && !strings.HasPrefix(value, "//") &&
-		!(lex.AllDigits(value) && strings.Contains(name, ".")):
-		next = argEnd(l.text, i)
-		l.hide(rest, next)
-	case strings.EqualFold(strings.Trim(name, "'"), "authorization") && colon: // -H 'Authorization: Basic x'
-		next = len(l.text)
-		if n := strings.IndexAny(l.text[rest:], `'"`); n >= 0 {
-			next = rest + n
-		}
-		l.hide(rest, next)
-	case isSecretName(name) && (word[0] == '-' || colon || strings.HasPrefix(l.text[next:], "=")): // --password x, PGPASSWORD=x
-		if value == "" {
-			rest += len(l.text[rest:]) - len(strings.TrimLeft(l.text[rest:], lex.Blanks+`="`))
-		}
+		l.hideInURL(i, next)
+	case l.comment && isSecretName(name) && (colon || strings.HasPrefix(l.text[next:], "=")): // the password: x
+		rest += len(l.text[rest:]) - len(strings.TrimLeft(l.text[rest:], lex.Blanks+`="`))
 		to := argEnd(l.text, rest)
 		l.hide(rest, to)
 		next = max(to, next)
-	case strings.Contains(word, "://") && strings.Contains(value, ":") && strings.Contains(value, "@"): // https://user:password@host
-		l.hide(next-len(value)+strings.IndexByte(value, ':')+1, next-len(value)+strings.IndexByte(value, '@'))
 	}
 	switch {
 	case l.atStart && !l.comment:
@@ -203,6 +203,23 @@ func (l *lineMasker) word(i, next int) int {
 		l.auth++
 	}
 	return next
+}
+
+// isURL reports whether a word has a part that hideInURL hides.
+func isURL(word string) bool {
+	before, query, _ := strings.Cut(word, "?")
+	return query != "" && strings.Contains(before, "/") || strings.Contains(before, "://") && strings.Contains(before, "@")
+}
+
+// hideInURL hides the user, the password and the query of the URL or path in text[from:to].
+func (l *lineMasker) hideInURL(from, to int) {
+	before, _, hasQuery := strings.Cut(l.text[from:to], "?")
+	if scheme, at := strings.Index(before, "://"), strings.LastIndexByte(before, '@'); scheme >= 0 && at > scheme {
+		l.hide(from+scheme+len("://"), from+at)
+	}
+	if hasQuery {
+		l.hide(from+len(before)+1, to)
+	}
 }
 
 // isPassword recognizes the password keyword where the general rule does not: with a value that looks
@@ -230,7 +247,7 @@ func (l *lineMasker) hide(from, to int) {
 		to--
 	}
 	if from < to {
-		l.out = append(l.out, Span{from, to})
+		l.out = append(l.out, Span{From: from, To: to})
 	}
 }
 
@@ -277,13 +294,16 @@ func continues(text string) bool {
 	return strings.HasSuffix(strings.TrimRight(text, lex.Blanks+"\n"), "\\")
 }
 
+// withoutBraces keeps the braces within a word from ending its statement.
+var withoutBraces = strings.NewReplacer("{", "(", "}", ")")
+
 // Words hides the secrets in the words of a statement or command.
 func (m Masker) Words(words []string) []string {
 	var b strings.Builder
 	var at []int
 	for _, w := range words {
 		at = append(at, b.Len())
-		b.WriteString(w + " ")
+		b.WriteString(withoutBraces.Replace(w) + " ")
 	}
 	secrets := m.Line(b.String())
 	if len(secrets) == 0 {
@@ -294,7 +314,7 @@ func (m Masker) Words(words []string) []string {
 		var own []Span
 		for _, s := range secrets {
 			if from, to := max(s.From-at[i], 0), min(s.To-at[i], len(w)); from < to {
-				own = append(own, Span{from, to})
+				own = append(own, Span{From: from, To: to})
 			}
 		}
 		out[i] = Hide(w, own)
@@ -311,4 +331,4 @@ func InBlock(path string) (m Masker) {
 }
 
 // ForFile returns a Masker for the lines of text, which knows the variables that hold its secrets.
-func ForFile(text string) Masker { return Masker{vars: secretVariables(source.Files{"": text})} }
+func ForFile(text string) Masker { return Masker{vars: variablesOf(source.Files{"": text})} }

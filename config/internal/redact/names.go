@@ -43,7 +43,7 @@ func isAuthPass(name string) bool {
 // isAuthType reports whether a word is auth_type, allowing for typos.
 func isAuthType(name string) bool { return schema.Distance(strings.ToLower(name), "auth_type") <= 2 }
 
-// isSecretName reports whether the name of a keyword, option or variable suggests a secret. The name
+// isSecretName reports whether the name of a keyword or variable suggests a secret. The name
 // matters for variables too, because they may be used in another file.
 func isSecretName(name string) bool {
 	if len(name) < 2 || !strings.ContainsFunc(name, unicode.IsLetter) || schema.IsPublic(name) ||
@@ -105,31 +105,4 @@ func isPlainHMACSetting(text string) bool {
 func isSecretBlock(name string) bool {
 	return len(name) > 7 && (name == "auth_hmac" || name[0]|0x20 == 'a' && schema.Distance(strings.ToLower(name),
 		"authentication") <= 3)
-}
-
-// isOrdinaryP reports whether the text directly after -p is a port, a path or the rest of a longer
-// option, and so not a password.
-func isOrdinaryP(rest string) bool {
-	return strings.Trim(rest, "0123456789.,:-") == "" || rest[0] == '/' ||
-		rest[0] == '$' && strings.Contains(strings.ToLower(rest), "port") ||
-		slices.Contains(strings.Fields("ass assfile assphrase asswd assword ath eer erm id idfile ing ool ort "+
-			"refix rint rint0 riority rofile roto rotocol roxy rune tcp udp w wd"), rest)
-}
-
-// hookHosts are parts of the names of chat and paging services.
-const hookHosts = "hook discord slack office qyapi weixin dingtalk feishu larksuite telegram pagerduty opsgenie"
-
-// WebhookSecretOffset returns the offset of the secret part of a webhook URL: its user info, or else
-// its path. It returns 0 for other URLs.
-func WebhookSecretOffset(url string) int {
-	_, rest, _ := strings.Cut(url, "://")
-	host, path, _ := strings.Cut(rest, "/")
-	if path == "" || !strings.Contains(path, "hook/") && !strings.Contains(path, "hooks/") &&
-		!slices.ContainsFunc(strings.Fields(hookHosts), func(h string) bool { return strings.Contains(host, h) }) {
-		return 0
-	}
-	if strings.Contains(host, "@") {
-		return len(url) - len(rest)
-	}
-	return len(url) - len(path)
 }

@@ -1,7 +1,7 @@
 package redact
 
 import (
-	"maps"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,56 +11,43 @@ import (
 )
 
 // Files returns the files with Stars in place of every secret: the text after keywords that take one,
-// also in comments, and the values of the variables used there.
+// the arguments of commands, both also in comments, and the values of the variables used there.
 func Files(files source.Files) source.Files {
-	out, vars := make(source.Files, len(files)), secretVariables(files)
+	out, vars := make(source.Files, len(files)), variablesOf(files)
 	for name, text := range files {
 		out[name] = maskText(text, vars)
 	}
 	return out
 }
 
-// Unmask restores the secrets in shown from the files that it was masked from. Equal masked lines are
-// matched in order. This lets a user who may not read passwords edit the other lines.
-func Unmask(shown, from source.Files) source.Files {
-	hidden := map[string][]string{} // original lines, by masked line
-	masked := Files(from)
-	for _, name := range slices.Sorted(maps.Keys(from)) {
-		lines := strings.Split(from[name], "\n")
-		for i, line := range strings.Split(masked[name], "\n") {
-			if line != lines[i] {
-				line = strings.TrimSpace(line)
-				hidden[line] = append(hidden[line], strings.TrimSpace(lines[i]))
-			}
-		}
-	}
-	out := make(source.Files, len(shown))
-	for _, name := range slices.Sorted(maps.Keys(shown)) {
-		lines := strings.Split(shown[name], "\n")
-		for i, line := range lines {
-			line = strings.TrimSpace(line)
-			if is := hidden[line]; len(is) > 0 {
-				lines[i] = strings.Replace(lines[i], line, is[0], 1)
-				hidden[line] = is[min(1, len(is)-1):] // the last one is reused for further copies
-			}
-		}
-		out[name] = strings.Join(lines, "\n")
-	}
-	return out
-}
-
 const letters = "abcdefghijklmnopqrstuvwxyz"
 
-// Secrets returns the words that Files hides.
+// isOrdinary reports whether an argument of a command is likely to occur in other texts by chance: a plain word, an
+// option, a number, a path or an address. Replacing it there would garble those texts.
+func isOrdinary(word string) bool {
+	_, notAddress := netip.ParseAddr(word)
+	return len(word) < 6 || notAddress == nil || strings.Trim(word, "0123456789.:") == "" ||
+		strings.Trim(word, letters+"-/>") == "" || strings.Trim(word, strings.ToUpper(letters)) == "" && len(word) < 7
+}
+
+// Secrets returns the words that Files hides, except for the ordinary arguments of commands.
 func Secrets(files source.Files) (out []string) {
-	vars := secretVariables(files)
+	vars := variablesOf(files)
 	for _, text := range files {
 		m := Masker{vars: vars}
 		for line := range strings.Lines(text) {
 			for _, s := range m.Line(line) {
 				hidden := strings.TrimSpace(line[s.From:s.To])
-				out = append(out, strings.Trim(hidden, `"'`))
 				words := strings.Fields(hidden)
+				if s.arguments {
+					for _, word := range words {
+						if word = strings.Trim(word, `"'`); !isOrdinary(word) {
+							out = append(out, word)
+						}
+					}
+					continue
+				}
+				out = append(out, strings.Trim(hidden, `"'`))
 				if n := slices.IndexFunc(words,
 					func(w string) bool { return strings.ContainsRune("#!", rune(w[0])) }); n > 0 {
 					words = words[:n] // a comment
@@ -78,20 +65,22 @@ func Secrets(files source.Files) (out []string) {
 	return slices.Compact(out)
 }
 
-// secretVariables returns the variables that are used in a secret, directly or through other
-// variables.
-func secretVariables(files source.Files) map[string]bool {
-	vars := map[string]bool{}
-	for known := -1; known != len(vars); {
-		known = len(vars)
+// variables are the names of those that are used in a secret, and in the program of a command.
+type variables struct{ secrets, programs map[string]bool }
+
+// variablesOf finds such uses, direct or through other variables.
+func variablesOf(files source.Files) variables {
+	vars := variables{map[string]bool{}, map[string]bool{}}
+	for known := -1; known != len(vars.secrets)+len(vars.programs); {
+		known = len(vars.secrets) + len(vars.programs)
 		for _, text := range files {
 			if !strings.Contains(text, "$") {
 				continue
 			}
-			m := Masker{vars: vars} // not a Scanner: vars changes
+			m := Masker{vars: vars, learning: true} // not a Scanner: vars changes
 			for line := range strings.Lines(text) {
 				for _, s := range m.Line(line) {
-					usedVariables(line[s.From:s.To], vars)
+					usedVariables(line[s.From:s.To], vars.secrets)
 				}
 			}
 		}
@@ -100,10 +89,10 @@ func secretVariables(files source.Files) map[string]bool {
 }
 
 // Text hides the secrets in a fragment of a file, without following variables.
-func Text(text string) string { return maskText(text, nil) }
+func Text(text string) string { return maskText(text, variables{}) }
 
 // maskText hides the secrets of a text, line by line.
-func maskText(text string, vars map[string]bool) string {
+func maskText(text string, vars variables) string {
 	var b strings.Builder
 	b.Grow(len(text))
 	s := NewScanner(Masker{vars: vars})
@@ -165,8 +154,15 @@ func Message(message, text string, secrets []Span) string {
 		if from := strings.LastIndexAny(text[:s.From], lex.Blanks+`"{}=:`) + 1; from < s.From { // the secret is the end of a word
 			message = strings.ReplaceAll(message, text[from:s.To], text[from:s.From]+Stars)
 		}
+		if s.arguments { // the message may quote the command
+			program := text[strings.LastIndexAny(strings.TrimRight(text[:s.From], lex.Blanks), lex.Blanks+`"'`)+1 : s.From]
+			message = strings.ReplaceAll(message, program+text[s.From:s.To], program+Stars)
+		}
 		for _, w := range strings.FieldsFunc(text[s.From:s.To],
 			func(r rune) bool { return strings.ContainsRune(lex.Blanks+`"`, r) }) {
+			if s.arguments && strings.HasPrefix(w, "${_") {
+				continue // a built-in variable
+			}
 			for _, form := range append(strings.FieldsFunc(w,
 				func(r rune) bool { return strings.ContainsRune("${}", r) }), w, strings.Trim(w, `;,'=:`),
 				lex.Shorten(w)) {
@@ -174,9 +170,12 @@ func Message(message, text string, secrets []Span) string {
 					continue // variable names and keywords stay visible
 				}
 				quoted := strconv.Quote(form)
-				message = strings.ReplaceAll(message, quoted, `"`+Stars+`"`)
-				message = replaceWord(message, quoted[1:len(quoted)-1])
-				message = replaceWord(message, form)
+				if !s.arguments || strings.Trim(form, "<>|&12") != "" { // a message may be about a shell's operator
+					message = strings.ReplaceAll(message, quoted, `"`+Stars+`"`)
+				}
+				if !s.arguments || !isOrdinary(form) {
+					message = replaceWord(replaceWord(message, quoted[1:len(quoted)-1]), form)
+				}
 			}
 		}
 	}

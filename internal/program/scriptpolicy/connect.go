@@ -20,7 +20,7 @@ func (p *Policy) Connects(host, port string) (named bool, err error) {
 		return true, nil
 	}
 	if len(r.connect) > 0 {
-		return false, &Forbidden{"send messages to " + host, "connect " + host, p.path}
+		return false, &Forbidden{What: "send messages to " + host, Line: "connect " + host, By: p.path}
 	}
 	return false, nil
 }
@@ -31,7 +31,7 @@ func (p *Policy) Reaches(a netip.Addr) error {
 	a = a.Unmap().WithZone("")
 	if a.IsLoopback() || a.IsUnspecified() || a.IsLinkLocalUnicast() || a.IsMulticast() || IsMetadata(a) ||
 		isOwn(a) {
-		return &Forbidden{"send messages to " + a.String(), "connect " + a.String(), p.path}
+		return &Forbidden{What: "send messages to " + a.String(), Line: "connect " + a.String(), By: p.path}
 	}
 	return nil
 }
@@ -47,7 +47,7 @@ func (p *Policy) Checks(a netip.Addr) error {
 	if r == nil || err != nil || slices.Contains(r.connect, a.String()) {
 		return err
 	}
-	return &Forbidden{"check " + a.String(), "connect " + a.String(), p.path}
+	return &Forbidden{What: "check " + a.String(), Line: "connect " + a.String(), By: p.path}
 }
 
 // IsMetadata reports whether a is a cloud metadata address: that of Amazon and most others, Alibaba,

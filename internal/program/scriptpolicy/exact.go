@@ -66,10 +66,10 @@ func (r *rules) addExact(text string) (remedy string) {
 var literal = regexp.MustCompile(`^[\w.:/@%+,=?&~\[\]-]+$`)
 
 // suggest returns the line that allows argv and nothing else. Its last words were appended by the daemon.
-// It returns "" if no line can do that, or if the line would contain a secret.
+// It returns "" if no line can do that.
 func suggest(argv []string, appended int) string {
 	c := command{argv[:len(argv)-appended], appended > 0}
-	if !filepath.IsAbs(argv[0]) || Masked(c.argv) != strings.Join(c.argv, " ") || !c.matches(argv, appended) {
+	if !filepath.IsAbs(argv[0]) || !c.matches(argv, appended) {
 		return ""
 	}
 	// Earlier releases understand a plain line too.

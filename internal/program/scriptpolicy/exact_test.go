@@ -43,18 +43,15 @@ func TestHintAllowsExactlyTheCommand(t *testing.T) {
 		{"/opt/tell", told, "run exactly /opt/tell ..."},
 		{"/opt/tell|web site", told, `run exactly /opt/tell "web site" ...`},
 		{"/usr/bin/bash|/opt/tell|web", told, "run exactly /opt/tell web ... # and run chmod +x /opt/tell"},
-		{"/usr/bin/curl|-u|admin:s3cr3t|http://a/", nil, ""},
-		{"/usr/bin/sh|-c|PGPASSWORD=s3cr3t psql", nil, ""},
-		{"/usr/bin/bash|/opt/tell|--password|s3cr3t", nil, ""},
+		{"/usr/bin/curl|-u|admin:s3cr3t|http://a/", nil, "run /usr/bin/curl -u admin:s3cr3t http://a/"},
+		{"/usr/bin/sh|-c|PGPASSWORD=s3cr3t psql", nil, `run exactly /usr/bin/sh -c "PGPASSWORD=s3cr3t psql"`},
+		{"/usr/bin/bash|/opt/tell|--password|s3cr3t", nil, "run /opt/tell --password s3cr3t # and run chmod +x /opt/tell"},
 	} {
 		argv := strings.Split(c.argv, "|")
 		_, err := policyOf(t, "").Admit(argv, c.extra, nil)
 		f, ok := errors.AsType[*Forbidden](err)
-		if !ok || f.Line != c.line || strings.Contains(WithRemedy(err).Error(), "s3cr3t") {
+		if !ok || f.ExactLine() != c.line || strings.Contains(WithRemedy(err).Error(), "s3cr3t") {
 			t.Errorf("%q: %v, want %s", argv, WithRemedy(err), c.line)
-		}
-		if c.line == "" {
-			continue
 		}
 		p := policyOf(t, c.line)
 		if _, err := p.Admit(argv, c.extra, nil); err != nil || len(p.Faults()) > 0 {

@@ -51,7 +51,7 @@ func (p *Policy) forbidsFile(verb, path string) error {
 	if !filepath.IsAbs(path) {
 		return fmt.Errorf("the script policy does not allow a pushed configuration to %s %s: use an absolute path", verb, path)
 	}
-	return &Forbidden{verb + " " + path, verb + " " + path, p.path}
+	return &Forbidden{What: verb + " " + path, Line: verb + " " + path, By: p.path}
 }
 
 // resolved resolves symbolic links in the directory part: /bin/sh becomes /usr/bin/sh.

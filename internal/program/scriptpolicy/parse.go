@@ -57,7 +57,7 @@ func parseFile(path string) (*rules, error) {
 		}
 		if remedy != "" && len(r.faults) < maxFaults {
 			at := fmt.Sprintf("%s line %d", path, n)
-			text = Masked(words)
+			text = MaskLine(text)
 			r.faults[at] = node.Condition{Text: fmt.Sprintf("%s is invalid and allows nothing: %q",
 				at, text[:min(len(text), 200)]),
 				Todo: "as root, " + remedy}

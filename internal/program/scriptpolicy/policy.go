@@ -1,6 +1,7 @@
 package scriptpolicy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -107,7 +108,12 @@ type Forbidden struct {
 	What string // the refused action
 	Line string // the policy line that would allow it; empty if no safe line exists
 	By   string // the policy's path
+
+	exact string // Line with a command's arguments, which Line masks
 }
+
+// ExactLine returns the line for the policy file. It may have secrets.
+func (e *Forbidden) ExactLine() string { return cmp.Or(e.exact, e.Line) }
 
 func (e *Forbidden) Error() string {
 	return fmt.Sprintf("%s does not allow a pushed configuration to %s", e.By, e.What)

@@ -194,7 +194,7 @@ func TestPolicyJudgesWhatIsAppended(t *testing.T) {
 			"100"}, nil)
 		lacks, f := "", (*Forbidden)(nil)
 		if errors.As(err, &f) {
-			lacks = cmp.Or(f.Line, "none")
+			lacks = cmp.Or(f.ExactLine(), "none")
 		}
 		if lacks != c.lacks || err == nil && strings.Join(got, " ") != c.line+" INSTANCE "+c.name+
 			" MASTER 100" {

@@ -19,9 +19,36 @@ import (
 	"quorate/config"
 )
 
-// Masked formats a command for status and logs, with secrets hidden.
-func Masked(argv []string) string {
-	return strings.Join(config.Command{Argv: argv}.Masked().Argv, " ")
+// MaskLine returns a line of a policy with asterisks in place of a command's arguments.
+func MaskLine(line string) string {
+	words, program := strings.Fields(line), 1
+	if exactLine.MatchString(line) {
+		program = 2
+	}
+	if len(words) <= program {
+		return strings.Join(words, " ")
+	}
+	end := len(words)
+	if end > program+1 && words[end-1] == appendMark {
+		end--
+	}
+	return strings.Join(slices.Concat(words[:program], config.Command{Argv: words[program:end]}.Masked().Argv,
+		words[end:]), " ")
+}
+
+// forbidCommand returns the error for a command whose last words were appended by the daemon. note is for the comment
+// of the suggested line.
+func (p *Policy) forbidCommand(argv []string, appended int, note string) *Forbidden {
+	shown := config.Command{Argv: argv[:len(argv)-appended]}.Masked().Argv
+	f := &Forbidden{What: "run " + strings.Join(shown, " "), By: p.path, exact: suggest(argv, appended)}
+	if f.exact == "" {
+		return f
+	}
+	if f.Line = MaskLine(f.exact); f.Line != f.exact {
+		f.Line += " # with the command's arguments in place of the asterisks"
+	}
+	f.Line, f.exact = f.Line+note, f.exact+note
+	return f
 }
 
 // Admit checks whether argv may run with the extra arguments, as cred (nil: the current user). It
@@ -33,14 +60,14 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 		return argv, err
 	}
 	if name, ok := r.allowsUser(cred); !ok {
-		return nil, &Forbidden{"run scripts as " + name, "user " + name, p.path}
+		return nil, &Forbidden{What: "run scripts as " + name, Line: "user " + name, By: p.path}
 	}
 	if name, ok := r.allowsGroup(cred); !ok {
-		return nil, &Forbidden{"run scripts with the group " + name, "group " + name, p.path}
+		return nil, &Forbidden{What: "run scripts with the group " + name, Line: "group " + name, By: p.path}
 	}
 	if file, opens := strings.CutPrefix(argv[0], "<"); opens {
 		if at := resolved(file); strings.HasPrefix(at, "/dev/") && !portTest.MatchString(at) {
-			return nil, &Forbidden{"open " + file, "", p.path}
+			return nil, &Forbidden{What: "open " + file, By: p.path}
 		} else if !portTest.MatchString(at) {
 			return argv, p.Reads(file)
 		}
@@ -59,16 +86,13 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 	if !r.allows(argv, len(extra)) {
 		// "bash /etc/keepalived/check.sh" is allowed if the script is.
 		if !interpreters.MatchString(argv[0]) || len(argv)-len(extra) < 2 || !filepath.IsAbs(argv[1]) {
-			return nil, &Forbidden{"run " + Masked(argv), suggest(argv, len(extra)), p.path}
+			return nil, p.forbidCommand(argv, len(extra), "")
 		}
 		argv[1] = resolved(argv[1])
 		program = argv[1]
 		if st, err := os.Stat(program); !r.allows(argv[1:], len(extra)) || err == nil && st.Mode()&0o111 == 0 {
-			line := suggest(argv[1:], len(extra))
-			if line != "" {
-				line += " # and run chmod +x " + shellescape.Quote(strings.ReplaceAll(program, "\n", "?"))
-			}
-			return nil, &Forbidden{"run " + program, line, p.path}
+			return nil, p.forbidCommand(argv[1:], len(extra),
+				" # and run chmod +x "+shellescape.Quote(strings.ReplaceAll(program, "\n", "?")))
 		}
 		if !writtenFor(argv[0], program) {
 			return nil, fmt.Errorf("the script policy forbids running %s with %s, because the script's #! "+

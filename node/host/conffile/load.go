@@ -124,6 +124,12 @@ func Load(path string, opt config.Options, kept Kept, log,
 		if err == nil {
 			bad := append(probe.JudgePatterns(cfg), probe.JudgeSSL(cfg.UsedSSL())...)
 			found = append(found, bad...)
+			for _, d := range found {
+				if d.Code == config.CodeMasked { // the running configuration has the real value
+					d.Severity = config.Error
+					bad = append(bad, d)
+				}
+			}
 			for _, h := range cfg.Cluster.Webhooks {
 				found = append(found, config.Diagnostic{Severity: config.Warning, Pos: h.Pos, Keyword: "webhook",
 					Message: "a standalone director does not send webhooks",

@@ -61,7 +61,7 @@ func TestEveryCommandIsChecked(t *testing.T) {
 	cfg, _ := config.Parse("k.conf", config.Files{"k.conf": "vrrp_script a {\nscript \"/usr/bin/true a\"\n}\n" +
 		"vrrp_script b {\nscript \"/usr/bin/true b\"\n}\n"}, config.Options{})
 	found := Forbidden(ErrandsOf(cfg), scriptpolicy.New(file), "d1")
-	if len(found) != 1 || !strings.HasSuffix(found[0].Hint, ": run /usr/bin/true b") {
+	if len(found) != 1 || found[0].Line != 5 || !strings.Contains(found[0].Hint, ": run /usr/bin/true ******** #") {
 		t.Errorf("got %+v", found)
 	}
 	many := firstRefusals(slices.Repeat(found, maxRefusals+7))

@@ -25,12 +25,7 @@ func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagn
 			d.Message = fmt.Sprintf("the script policy on %s does not allow a pushed "+
 				"configuration to %s", node, f.What)
 			d.Hint = "put the command into a script in /etc/keepalived/"
-			switch {
-			case strings.HasPrefix(f.Line, "write "):
-				d.Hint = fmt.Sprintf("use a file in /run/keepalived/. Or allow the current path on that "+
-					"director: (1) add the path to ReadWritePaths in clusterd.service; (2) add this line to %s: %s",
-					f.By, f.Line)
-			case f.Line != "":
+			if f.Line != "" {
 				d.Hint = fmt.Sprintf("change the configuration, or add this line to %s as root on that "+
 					"director: %s", f.By, f.Line)
 			}
@@ -44,8 +39,8 @@ func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagn
 func MissingRules(e Errands, p *scriptpolicy.Policy) (lines []string) {
 	seen := map[string]bool{"": true}
 	refusals(e, p, func(_ config.Pos, _ string, err error) {
-		if f := (*scriptpolicy.Forbidden)(nil); errors.As(err, &f) && !seen[f.Line] {
-			seen[f.Line], lines = true, append(lines, f.Line)
+		if f := (*scriptpolicy.Forbidden)(nil); errors.As(err, &f) && !seen[f.ExactLine()] {
+			seen[f.ExactLine()], lines = true, append(lines, f.ExactLine())
 		}
 	})
 	return lines

@@ -73,7 +73,7 @@ func (s Snapshot) writeData(b *strings.Builder) {
 }
 
 func (f dataFile) instance(d node.Detail) {
-	c, o := d.Config, dataOf(d)
+	c, o := d.Config, dataOf(d, f.readers)
 	f.object("VRRP Instance", o.Name)
 	f.line("VRRP Version = %d", o.Version)
 	if d.Group != "" {
@@ -258,7 +258,7 @@ func (f dataFile) scripts() {
 		heading()
 		weight := defaults{s.Weight.V, s.Reverse}
 		f.object("VRRP Script", s.Name)
-		f.line("Command = %s", scriptCommand(s))
+		f.line("Command = %s", f.readers.scriptCommand(s))
 		f.line("Interval = %s sec", scriptTime(cmp.Or(s.Interval.V, time.Second)))
 		f.line("Timeout = %s sec", either(s.Timeout.Set, scriptTime(s.Timeout.V), "0"))
 		f.line("Weight = %v", weight)

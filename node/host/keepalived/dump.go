@@ -129,7 +129,7 @@ func statsOf(c vrrp.Counters) statsJSON {
 		ZeroReceived: c.PriorityZeroReceived, ZeroSent: c.PriorityZeroSent}
 }
 
-func dataOf(d node.Detail) dataJSON {
+func dataOf(d node.Detail, to readers) dataJSON {
 	c, bit := d.Config, map[bool]int{true: 1}
 	o := dataJSON{
 		Name: c.Name, DontTrackPrimary: bit[c.DontTrackPrimary.V],
@@ -147,8 +147,8 @@ func dataOf(d node.Detail) dataJSON {
 		PreemptDelay: c.PreemptDelay.V.Seconds(), State: stateNumber(d.Status.State),
 		WantState: stateNumber(wantState(d)), Version: c.Version.V,
 		SMTPAlert: c.SMTPAlert.V, NotifyDeleted: c.NotifyDeleted != nil,
-		ScriptMaster: quoted(c.NotifyMaster), ScriptBackup: quoted(c.NotifyBackup),
-		ScriptFault: quoted(c.NotifyFault), ScriptStop: quoted(c.NotifyStop), Script: quoted(c.Notify),
+		ScriptMaster: to.quoted(c.NotifyMaster), ScriptBackup: to.quoted(c.NotifyBackup),
+		ScriptFault: to.quoted(c.NotifyFault), ScriptStop: to.quoted(c.NotifyStop), Script: to.quoted(c.Notify),
 		VIPs: addressLines(d, c.VIPs, 0), EVIPs: addressLines(d, c.ExcludedVIPs, len(c.VIPs)),
 		VRoutes: rtnetlink.RouteLines(c.VirtualRoutes), VRules: rtnetlink.RuleLines(c.VirtualRules),
 		VMAC: d.VMAC,
@@ -165,18 +165,30 @@ func dataOf(d node.Detail) dataJSON {
 	return o
 }
 
-func quoted(c *config.Command) string {
+// readers says who can read a dump. Only root sees the arguments of commands.
+type readers bool
+
+const anyone, onlyRoot readers = false, true
+
+func (r readers) words(argv []string) []string {
+	if r == onlyRoot {
+		return argv
+	}
+	return config.Command{Argv: argv}.Masked().Argv
+}
+
+func (r readers) quoted(c *config.Command) string {
 	if c == nil {
 		return ""
 	}
-	return "'" + strings.Join(c.Masked().Argv, "' '") + "'"
+	return "'" + strings.Join(r.words(c.Argv), "' '") + "'"
 }
 
-func scriptCommand(s *config.Script) string {
+func (r readers) scriptCommand(s *config.Script) string {
 	if s.Check != nil {
 		return "'" + s.Describe() + "'"
 	}
-	return quoted(&s.Command)
+	return r.quoted(&s.Command)
 }
 
 // addressLines are in the words of ip-address(8), as keepalived prints them.
@@ -206,6 +218,8 @@ type Snapshot struct {
 	Instances []node.Detail
 	Trackers  []node.TrackerStatus
 	Heard     []node.HeardRouter
+
+	readers readers
 }
 
 // Render makes the text of a dump that has only instances and routers.
@@ -225,7 +239,7 @@ func (s Snapshot) Render(k Dump) ([]byte, error) {
 	case JSON:
 		out := make([]instanceJSON, 0, len(s.Instances))
 		for _, d := range s.Instances {
-			out = append(out, instanceJSON{dataOf(d), statsOf(d.Counters)})
+			out = append(out, instanceJSON{dataOf(d, s.readers), statsOf(d.Counters)})
 		}
 		if s.Config != nil && s.Config.Global.JSONVersion.V == 2 {
 			return json.Marshal(version2JSON{out, s.processes()})
@@ -288,10 +302,6 @@ func writeHeard(b *strings.Builder, ours []node.Detail, heard []node.HeardRouter
 // Write writes a dump into dir, or to state_dump_file, with the mode that keepalived's umask allows. It replaces
 // the file atomically, and does not follow a symbolic link at its path.
 func (s Snapshot) Write(k Dump, dir string) (string, error) {
-	b, err := s.Render(k)
-	if err != nil {
-		return "", err
-	}
 	path := filepath.Join(dir, k.String())
 	if k == Data && s.Config != nil {
 		path = s.Config.Global.StateDumpPath(dir)
@@ -299,6 +309,13 @@ func (s Snapshot) Write(k Dump, dir string) (string, error) {
 	mode := os.FileMode(0o600) // a script's arguments may be passwords
 	if s.Config != nil && s.Config.Global.Umask.Set {
 		mode = 0o666 &^ os.FileMode(s.Config.Global.Umask.V)
+	}
+	if mode&0o044 == 0 {
+		s.readers = onlyRoot
+	}
+	b, err := s.Render(k)
+	if err != nil {
+		return "", err
 	}
 	if err := dropin.WriteDump(path, append(b, '\n'), mode); err != nil {
 		return "", err

@@ -194,16 +194,20 @@ func TestDumpBackup(t *testing.T) {
 	}
 }
 
-// A dump has the arguments of scripts, so only keepalived's umask makes it readable for others.
+// A dump has the arguments of scripts, unless keepalived's umask makes it readable for others.
 func TestDumpMode(t *testing.T) {
 	for line, want := range map[string]os.FileMode{"": 0o600, "umask 0022": 0o644, "umask 0027": 0o640} {
-		cfg, _ := config.Parse("f", config.Files{"f": "global_defs {\n" + line + "\n}\n"}, config.Options{})
-		path, err := Snapshot{Config: cfg}.Write(Data, t.TempDir())
+		cfg, _ := config.Parse("f", config.Files{"f": "global_defs {\n" + line +
+			"\n}\nvrrp_script s {\nscript \"/x s3cr3t\"\n}\n"}, config.Options{})
+		path, err := Snapshot{Config: cfg, Trackers: []node.TrackerStatus{{Kind: "script", Name: "s"}}}.Write(Data, t.TempDir())
 		hosttest.Must(t, err)
 		info, err := os.Stat(path)
 		hosttest.Must(t, err)
 		if info.Mode().Perm() != want {
 			t.Errorf("with %q the mode is %v, want %v", line, info.Mode(), want)
+		}
+		if text := hosttest.ReadAll(path); strings.Contains(text, "s3cr3t") != (want == 0o600) {
+			t.Errorf("with %q the dump is:\n%s", line, text)
 		}
 	}
 }

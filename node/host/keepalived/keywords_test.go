@@ -88,7 +88,7 @@ func TestJSONVersions(t *testing.T) {
 	}
 	hosttest.Must(t, json.Unmarshal(first, &instances))
 	hosttest.Must(t, json.Unmarshal(second, &named))
-	const want = `[{"process":"web","parameters":"-g daemon","param_match":"exact","min_processes":1,"max_processes":4,` +
+	const want = `[{"process":"web","parameters":"********","param_match":"exact","min_processes":1,"max_processes":4,` +
 		`"current_processes":2,"have_quorum":true,"weight":-10,"terminate_delay":0,"fork_delay":0.5,` +
 		`"fork_delay_timer_running":false,"terminate_delay_timer_running":false,"full_command":true}]`
 	if len(instances) != 1 || len(named.Instances) != 1 || string(named.Processes) != want {

@@ -88,7 +88,7 @@ func VRRPVars(c *config.Config, list []node.Detail, tracked []node.TrackerStatus
 	}
 	for k, d := range list {
 		row := func(column uint32) agentx.OID { return instance.Under(column, uint32(k+1)) }
-		c, o := d.Config, dataOf(d)
+		c, o := d.Config, dataOf(d, anyone)
 		t.text(row(2), o.Name)
 		t.gauge(row(3), uint64(o.VRID))
 		t.number(row(4), o.State)

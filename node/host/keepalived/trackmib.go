@@ -47,7 +47,7 @@ func (t *table) trackers(c *config.Config, all []node.TrackerStatus) {
 	for _, s := range c.Scripts {
 		scripts[s.Name] = defaults{s.Weight.V, s.Reverse}
 		if at, is := row("script", s.Name, 9); is != nil {
-			t.text(at(3), scriptCommand(s))
+			t.text(at(3), anyone.scriptCommand(s))
 			t.number(at(4), int(cmp.Or(s.Interval.V, time.Second)/time.Second))
 			t.weight(at(5), at(9), scripts[s.Name])
 			t.number(at(6), map[string]int{"unknown": 1, "bad": 2, "disabled": 2, "good": 3}[is.Health])
@@ -73,8 +73,8 @@ func (t *table) trackers(c *config.Config, all []node.TrackerStatus) {
 	for _, p := range c.TrackProcesses {
 		processes[p.Name] = defaults{p.Weight.V, p.Reverse}
 		if at, is := row("process", p.Name, 21); is != nil && len(p.Process) > 0 {
-			t.text(at(3), p.Process[0])
-			t.text(at(4), strings.Join(p.Process[1:], " "))
+			t.text(at(3), anyone.words(p.Process)[0])
+			t.text(at(4), strings.Join(anyone.words(p.Process)[1:], " "))
 			t.weight(at(6), at(7), processes[p.Name])
 			t.gauge(at(8), uint64(max(p.Quorum.V, 0)))
 			t.number(at(13), is.Value)

@@ -3,8 +3,6 @@ package keepalived
 import (
 	"cmp"
 	"strings"
-
-	"quorate/config"
 )
 
 // version2JSON is keepalived.json with json_version 2.
@@ -40,7 +38,7 @@ func (s Snapshot) processes() (list []processJSON) {
 			Weight: p.Weight.V, TerminateDelay: p.TermDelay.V.Seconds(), ForkDelay: p.ForkDelay.V.Seconds(),
 			FullCommand: p.FullCommand.V}
 		if len(p.Process) > 1 {
-			o.Parameters = strings.Join(config.Command{Argv: p.Process}.Masked().Argv[1:], " ")
+			o.Parameters = strings.Join(s.readers.words(p.Process)[1:], " ")
 		}
 		if o.Parameters != "" || p.ParamMatch.Set {
 			o.Match, o.FullCommand = cmp.Or(p.ParamMatch.V, "exact"), true

@@ -49,16 +49,16 @@ func runOnce(ctx context.Context, what string, load func() (*config.Config, int6
 	defer s.Close()
 	p, err := spawn.Start(s, *c, nil, spawn.IdentityOf(cfg.Global))
 	if err != nil {
-		log.Warn(what+" cannot be started", "script", name(*c), "error", err)
+		log.Warn(what+" cannot be started", "script", c.Name(), "error", err)
 		return
 	}
 	if !p.Wait(limit, ctx.Done()) {
-		log.Warn(what+" was terminated before it finished", "script", name(*c), "limit", limit)
+		log.Warn(what+" was terminated before it finished", "script", c.Name(), "limit", limit)
 		return
 	}
 	if code, detail := p.Outcome(); code != 0 {
-		log.Warn(what+" failed", "script", name(*c), "detail", detail)
+		log.Warn(what+" failed", "script", c.Name(), "detail", detail)
 		return
 	}
-	log.Info(what+" finished", "script", name(*c))
+	log.Info(what+" finished", "script", c.Name())
 }

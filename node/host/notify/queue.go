@@ -154,7 +154,7 @@ func (s *Scripts) startWaiting(key string, q *queue) {
 		for _, c := range t.Commands {
 			if !s.awaitTurn(key, q) && t.State != "STOP" {
 				s.log.Warn("skipped a notify script at shutdown, because an earlier one is still running",
-					"instance", t.Name, "state", t.State, "script", name(c.Command))
+					"instance", t.Name, "state", t.State, "script", c.Command.Name())
 				continue
 			}
 			if previous != nil {
@@ -167,7 +167,7 @@ func (s *Scripts) startWaiting(key string, q *queue) {
 
 // startNotify starts one script. It returns nil if the script cannot be started.
 func (s *Scripts) startNotify(key string, q *queue, n node.Notify, c node.NotifyCommand) *notifyRun {
-	news := Notified{Instance: n.Name, State: n.State, Script: name(c.Command)}
+	news := Notified{Instance: n.Name, State: n.State, Script: c.Command.Name()}
 	p, err := s.Start(c.Command, c.Extra)
 	if err != nil {
 		news.Failed, news.Detail, news.Refusal = true, "cannot be started: "+err.Error(), checker.RefusalOf(err)

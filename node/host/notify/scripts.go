@@ -209,10 +209,10 @@ func (s *Scripts) stray(c config.Command, p *spawn.Process) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.strays[name(c)]
+	l := s.strays[c.Name()]
 	if l == nil {
 		l = &strays{}
-		s.strays[name(c)] = l
+		s.strays[c.Name()] = l
 	}
 	l.groups = append(slices.DeleteFunc(l.groups, ended), group)
 	if n := len(l.groups); n < manyStrays {
@@ -222,7 +222,7 @@ func (s *Scripts) stray(c config.Command, p *spawn.Process) {
 	l.groups = l.groups[1:]
 	if !l.told {
 		l.told = true
-		s.log.Warn("a script leaves processes behind every time it runs", "script", scriptpolicy.Masked(c.Argv),
+		s.log.Warn("a script leaves processes behind every time it runs", "script", c.Name(),
 			"group", group,
 			"remedy", fmt.Sprintf("list the processes with pgrep -a -g %d; change the script so that it "+
 				"waits for them or stops them", group))
@@ -246,13 +246,6 @@ func notStarted(c config.Command, err error) error {
 		}
 	}
 	return probe.NotStarted{Why: why, Policy: checker.RefusalOf(err)}
-}
-
-func name(c config.Command) string {
-	if len(c.Argv) == 0 {
-		return ""
-	}
-	return c.Argv[0]
 }
 
 // Close ends the scripts of checks, starts the notify scripts that are still waiting, and gives

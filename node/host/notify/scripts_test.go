@@ -70,8 +70,13 @@ func TestScriptSurroundings(t *testing.T) {
 	run := func(words, as string) string {
 		c := sh(words)
 		c.User = as
+		output, err := os.CreateTemp(t.TempDir(), "")
+		hosttest.Must(t, err)
+		defer output.Close()
+		s.Spawn.Output = output
 		s.Track(node.RunScript{Script: "chk", Command: c, Timeout: 20 * time.Second})
-		return strings.TrimPrefix((<-out).Detail, "exit 0: ")
+		<-out
+		return strings.TrimSpace(hosttest.ReadAll(output.Name()))
 	}
 	// The shell adds PWD, and some shells two more.
 	env := "env | grep -v -e ^PWD= -e ^SHLVL= -e ^_= | sort | tr '\\n' ' '"

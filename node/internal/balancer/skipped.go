@@ -48,7 +48,7 @@ func (cs *checks) skippedConditions(services []*service) (out []event.Condition)
 		}
 		subject, effect := c.cfg.Kind, "keep their last state"
 		if c.cfg.Misc != nil {
-			subject, effect = c.cfg.Misc.Command.Argv[0], "stay in service even if they fail"
+			subject, effect = c.cfg.Misc.Command.Name(), "stay in service even if they fail"
 		}
 		g, seen := groups[subject]
 		if !seen || c.skipped.since < g.since {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"io"
-	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -148,17 +147,21 @@ func warnSkippedIncludes(c *cli.Session, f input.Config, ds config.Diagnostics, 
 	return len(skipped) > 0
 }
 
-// unmasked returns a generation with the passwords that a director reads in now: only an admin gets the
-// generation's own.
-func unmasked(old, now input.Config, director string) input.Config {
+// unmasked returns old and now, each with the other's secrets in place of its masks: only an admin gets a generation's
+// own, and a file from clusterctl get may have masks too.
+func unmasked(old, now input.Config, director string) [2]input.Config {
 	g, stored := old.Source.(config.Files)
-	masked := func(text string) bool { return strings.Contains(text, config.Stars) }
-	if !stored || !slices.ContainsFunc(slices.Collect(maps.Values(g)), masked) {
-		return old
+	if !stored {
+		return [2]input.Config{old, now}
 	}
 	read := &config.Recorder{Source: now.Source}
 	config.Parse(now.Main, read, config.Options{ConfigID: director, Outline: true})
-	return input.New(old.Name, old.Main, config.Unmask(g, read.Files)).Beside(now)
+	if config.HasMasks(g) {
+		old = input.New(old.Name, old.Main, config.Unmask(g, now.Main, read.Files)).Beside(now)
+	} else if config.HasMasks(read.Files) {
+		now = input.New(now.Name, now.Main, config.Unmask(read.Files, old.Main, g)).Beside(old)
+	}
+	return [2]input.Config{old, now}
 }
 
 // shown selects the parts of diff's text output.
@@ -231,7 +234,7 @@ func (p *comparison) refuseFaulty(c *cli.Session) error {
 }
 
 func showDiff(c *cli.Session, old, now input.Config, director string, show shown) error {
-	p := &comparison{files: [2]input.Config{unmasked(old, now, director), now}, director: director}
+	p := &comparison{files: unmasked(old, now, director), director: director}
 	if err := p.compareSettings(c, c.Output == "table" && !show.textOnly); err != nil {
 		return err
 	}

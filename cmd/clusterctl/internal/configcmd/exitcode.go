@@ -90,7 +90,7 @@ func allDirectors(ctx context.Context, c *cli.Session, old, now input.Config, as
 // findings returns a director's diagnostics, without those about masked passwords.
 func findings(f input.Config, director string) config.Diagnostics {
 	return slices.DeleteFunc(f.Read(director).Diagnostics(),
-		func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
+		func(d config.Diagnostic) bool { return d.Code == config.CodeMasked })
 }
 
 // countsErrors reports whether a local file has errors for a director that it is written for. Other
@@ -144,8 +144,10 @@ func cannotCompare(include config.Diagnostic) error {
 func firstAffected(old, now input.Config, directors []string) string {
 	for _, name := range directors {
 		opt, po := config.Options{ConfigID: name}, config.PrintOptions{ShowSecrets: true}
-		is, _ := config.Print(now.Main, now.Source, opt, po)
-		if was, _ := config.Print(old.Main, unmasked(old, now, name).Source, opt, po); was != is {
+		both := unmasked(old, now, name)
+		was, _ := config.Print(old.Main, both[0].Source, opt, po)
+		is, _ := config.Print(now.Main, both[1].Source, opt, po)
+		if was != is {
 			return name
 		}
 	}

@@ -74,7 +74,7 @@ becomes an "except" field.`,
 	}
 	cmd.Flags().StringVar(&node, "node", "", "read the file as director `NAME` (default: this host)")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
-	cmd.Flags().BoolVar(&po.ShowSecrets, "show-secrets", false, "print passwords and keys")
+	cmd.Flags().BoolVar(&po.ShowSecrets, "show-secrets", false, "print passwords, keys and the arguments of commands")
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the \"statements\" field in "+
 		"the output of -o json")
 	cmd.Flags().BoolVar(&fromJSON, "from-json", false,
@@ -252,12 +252,9 @@ func Get(c *cli.Session) *cobra.Command {
 comment records the generation, so that push can detect conflicting changes in
 an edited copy.
 
-Passwords and keys are masked. push rejects a masked value, but only warns of
-asterisks inside a command or path. Root and users with the admin role can
-print the secrets with --show-secrets.
-To get a copy for editing, run:
-
-  clusterctl get --show-secrets > FILE`,
+Passwords, keys, the arguments of commands and the queries of paths are masked.
+You can edit and push the masked text: push puts the stored values back. Root
+and users with the admin role can print the secrets with --show-secrets.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()
@@ -313,7 +310,7 @@ To get a copy for editing, run:
 		"print the configuration of director `NAME` as JSON, omitting default values")
 	c.CompleteFlag(cmd, "gen", cli.GenerationNumbers)
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
-	cmd.Flags().BoolVar(&secrets, "show-secrets", false, "print passwords and keys")
+	cmd.Flags().BoolVar(&secrets, "show-secrets", false, "print passwords, keys and the arguments of commands")
 	c.LocalFlag(cmd, &local, "gen")
 	cmd.Flags().Lookup("local").Usage = "print this director's local configuration, if it has one"
 	return cmd

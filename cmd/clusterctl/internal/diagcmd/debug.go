@@ -105,7 +105,7 @@ If clusterd is down or hangs, run this command as root on each director.`,
 					console.Say(w, "README.txt lists %s as missing or incomplete\n", api.Plural(n, "file"))
 				}
 				console.Say(w,
-					"passwords and keys were masked, but addresses and names were not: review the bundle "+
+					"passwords, keys and the arguments of commands were masked, but addresses and names were not: review the bundle "+
 						"before you share it\n")
 			})
 		},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -13,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"quorate/api"
-	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
@@ -21,10 +21,11 @@ import (
 	"quorate/internal/program/console"
 	"quorate/node"
 	"quorate/node/host"
+	"quorate/node/host/notify"
 	"quorate/node/host/statedir"
 )
 
-// probeResult is the result of running one check of one real server.
+// probeResult is the result of running one check of one real server, or one vrrp_script.
 type probeResult struct {
 	Service string        `json:"service"`
 	Server  string        `json:"server"`
@@ -34,9 +35,12 @@ type probeResult struct {
 	Took    time.Duration `json:"took"`
 	Detail  string        `json:"detail"`
 	Judged  string        `json:"judged,omitempty"` // the directors' joint result, if it differs
+	Script  string        `json:"script,omitempty"` // the name of a vrrp_script, which has no service and no server
+	Output  string        `json:"output,omitempty"` // of a program
 
-	conf *config.Check
-	id   string // SERVICE > SERVER, as clusterd names them
+	script *config.Script
+	conf   *config.Check
+	id     string // SERVICE > SERVER, as clusterd names them
 }
 
 const maxConcurrentProbes = 100
@@ -44,13 +48,19 @@ const maxConcurrentProbes = 100
 func Probe(c *cli.Session) *cobra.Command {
 	var file, node string
 	cmd := &cobra.Command{
-		Use: "probe [SERVER...]", Short: "run health checks once and show the results",
+		Use: "probe [SERVER|SCRIPT...]", Short: "run health checks once and show the results",
 		Long: `Run health checks once from this host, for all real servers or only for those
-given, such as 10.0.0.11 or 10.0.0.11:80. The checks come from the active
-configuration unless you give -f. The results do not affect clusterd or IPVS.
+given, such as 10.0.0.11 or 10.0.0.11:80. Give the name of a vrrp_script to
+run that. The checks come from the active configuration unless you give -f. The
+results do not affect clusterd or IPVS.
+
+probe prints the output of the scripts that it runs, which clusterd discards.
+Without -f, only root can run them, and they get the user, the environment and
+the directory that they have under clusterd.
 
 The exit code is 0 if all checks pass, and 1 if any check fails.`,
-		Example: "  clusterctl probe 192.0.2.81:80\n  clusterctl probe -f keepalived.conf          # before it is pushed",
+		Example: "  clusterctl probe 192.0.2.81:80\n  clusterctl probe chk_nginx\n" +
+			"  clusterctl probe -f keepalived.conf          # before it is pushed",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.Context != "" && file == "" { // anyone who can push would be root on this host
 				return console.Usagef("cannot probe a remote cluster's configuration, because its " +
@@ -73,9 +83,18 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 			if file != "" {
 				policy = nil
 			}
-			run, end := host.ProberFor(cfg, policy)
-			defer end()
-			probeAll(cmd.Context(), list, run)
+			if file == "" && slices.ContainsFunc(list, (*probeResult).runsProgram) {
+				if os.Geteuid() != 0 {
+					return api.Errorf(api.CodeDenied, "only root can run the scripts of the active configuration").
+						WithHint("run the command with sudo")
+				}
+				if err := adoptEnvironment(c.Socket); err != nil {
+					return err
+				}
+			}
+			if err := probeAll(cmd.Context(), list, cfg, policy); err != nil {
+				return err
+			}
 			if file == "" && cfg.Global.SharedChecks.V > 0 {
 				addSharedResults(cmd.Context(), c, list)
 			}
@@ -87,10 +106,16 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 						p.Detail += "; " + p.Judged
 					}
 					result := map[bool]string{true: "good", false: "FAILED"}[p.OK]
-					console.Say(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", p.Service, p.Server, p.Check, result,
-						p.Took.Round(100*time.Microsecond), console.Clean(p.Detail))
+					console.Say(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(p.Service, "-"), cmp.Or(p.Server, "-"),
+						p.Check, result, p.Took.Round(100*time.Microsecond), console.Clean(p.Detail))
 				}
 				_ = tw.Flush()
+				for _, p := range list {
+					if p.Output != "" {
+						console.Say(w, "\noutput of %s:\n%s\n", strings.TrimSpace(p.Check+" "+p.Server),
+							console.Clean(strings.TrimRight(p.Output, "\n")))
+					}
+				}
 			})
 			return cmp.Or(err, cli.FailIf(slices.ContainsFunc(list, func(p *probeResult) bool { return !p.OK })))
 		},
@@ -100,7 +125,7 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 	return cmd
 }
 
-// checksOf lists the checks of the named real servers, or of all.
+// checksOf lists the checks of the named real servers and scripts, or of all real servers.
 func checksOf(cfg *config.Config, names []string) ([]*probeResult, error) {
 	used := make([]bool, len(names))
 	wanted := func(r *config.RealServer) bool {
@@ -133,9 +158,12 @@ func checksOf(cfg *config.Config, names []string) ([]*probeResult, error) {
 		}
 	}
 	for k, n := range names {
-		if !used[k] {
+		at := slices.IndexFunc(cfg.Scripts, func(s *config.Script) bool { return s.Name == n })
+		if at >= 0 {
+			list = append(list, &probeResult{Check: "vrrp_script " + console.Name(n), Script: n, script: cfg.Scripts[at]})
+		} else if !used[k] {
 			return nil, console.Usagef("no virtual_server has the real_server %s; specify a real server as "+
-				"ADDRESS or ADDRESS:PORT", console.Clean(n))
+				"ADDRESS or ADDRESS:PORT, or the name of a vrrp_script", console.Clean(n))
 		}
 	}
 	return list, nil
@@ -174,25 +202,47 @@ func addSharedResults(ctx context.Context, c *cli.Session, list []*probeResult) 
 	}
 }
 
-func probeAll(ctx context.Context, list []*probeResult, run func(context.Context, *config.Check) checker.Result) {
+func (p *probeResult) runsProgram() bool {
+	return p.script != nil && p.script.Check == nil || p.conf != nil && p.conf.Misc != nil
+}
+
+func probeAll(ctx context.Context, list []*probeResult, cfg *config.Config, policy *notify.Policy) error {
+	shared := host.NewOneShot(cfg, policy, nil)
+	defer shared.Close()
 	var wg sync.WaitGroup
-	places := make(chan struct{}, maxConcurrentProbes)
-	for _, p := range list {
-		if p.conf == nil {
-			continue
-		}
+	places, errs := make(chan struct{}, maxConcurrentProbes), make([]error, len(list))
+	for i, p := range list {
 		places <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-places }()
-			began := time.Now()
-			r := run(ctx, p.conf)
-			p.OK, p.Detail, p.Took = r.OK && !r.Skipped, r.Detail, time.Since(began)
-			if r.Weight.Sets {
-				p.Weight = &r.Weight.N
+			if !p.runsProgram() {
+				p.run(ctx, shared)
+				return
 			}
+			p.Output, errs[i] = captureOutput(func(output *os.File) {
+				own := host.NewOneShot(cfg, policy, output)
+				defer own.Close()
+				p.run(ctx, own)
+			})
 		})
 	}
 	wg.Wait()
+	return cmp.Or(errs...)
+}
+
+func (p *probeResult) run(ctx context.Context, by *host.OneShot) {
+	began := time.Now()
+	switch {
+	case p.script != nil:
+		r := by.Script(ctx, p.script)
+		p.OK, p.Detail, p.Took = r.ExitCode == 0, r.Detail, time.Since(began)
+	case p.conf != nil:
+		r := by.Check(ctx, p.conf)
+		p.OK, p.Detail, p.Took = r.OK && !r.Skipped, r.Detail, time.Since(began)
+		if r.Weight.Sets {
+			p.Weight = &r.Weight.N
+		}
+	}
 }
 
 func Genhash(c *cli.Session) *cobra.Command {

@@ -25,8 +25,8 @@ func Edit(c *cli.Session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "edit", Short: "edit the active configuration and push it", Args: console.NoArgs,
 		Long: `Open the active generation in the editor named by VISUAL or EDITOR (default:
-vi), and push the saved file. The file includes passwords. If you change
-nothing, nothing is pushed.
+vi), and push the saved file. An admin sees the secrets in it, and an operator
+their masks. If you change nothing, nothing is pushed.
 
 The exit code is 7 if someone else pushed while you were editing. If the push is
 rejected, your edits remain in the file named in the error message.`,

@@ -28,7 +28,8 @@ func (p *pusher) addLocalFlag(cmd *cobra.Command) {
 func (p *pusher) pushLocal(ctx context.Context, cl *api.Client, read map[string]*config.Config) error {
 	q, src := p.req, config.Files(p.req.Files)
 	res, err := cl.PushLocal(ctx, api.LocalPushRequest{Author: cli.Author(), Message: q.Message, Main: q.Main,
-		Files: q.Files, Path: q.Path, Strict: q.Strict, DryRun: q.DryRun, ForceVRID: q.ForceVRID, Force: q.Force})
+		Files: q.Files, Masked: q.Masked, Path: q.Path, Strict: q.Strict, DryRun: q.DryRun, ForceVRID: q.ForceVRID,
+		Force: q.Force})
 	if err != nil {
 		if p.c.Output == "table" {
 			input.ShowDiagnostics(p.c.Err, api.AsError(err).Diagnostics, src)

@@ -60,7 +60,8 @@ func showPlan(ctx context.Context, c *cli.Session, cl *api.Client, req api.PushR
 	if err != nil && api.AsError(err).Code != api.CodeNotFound {
 		return err
 	}
-	g.Files = config.Unmask(g.Files, req.Files) // only an admin gets the passwords
+	req.Files = config.Unmask(req.Files, g.Main, g.Files)
+	g.Files = config.Unmask(g.Files, req.Main, req.Files) // only an admin gets the secrets
 	p := plan{Base: g.Number, Changes: []effect{}}
 	running, pushed := map[string]*config.Config{}, map[string]*config.Config{}
 	for _, n := range nodes {

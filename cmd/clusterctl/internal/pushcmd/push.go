@@ -89,6 +89,8 @@ func Push(c *cli.Session) *cobra.Command {
 		SuggestFor: []string{"apply"},
 		Long: `Read FILE and its includes, validate it on every director, and commit it as the
 next generation. Use - for standard input. A file with errors changes nothing.
+The asterisks that clusterctl get prints for a secret stand for the stored
+value, as long as their line and the blocks around it keep their meaning.
 
 Directors that own no VIP apply the generation first, and the owners last. All
 directors roll back automatically if the push causes a problem such as these:
@@ -138,7 +140,10 @@ func (p *pusher) pushFile(ctx context.Context, path string) error {
 	}
 	// Leave this error to the director, which can name the addresses that must be added.
 	mixed := slices.ContainsFunc(ds, config.Diagnostic.MixesUnicast)
-	if !mixed && (ds.HasErrors() || p.req.Strict && ds.Count(config.Warning) > 0) {
+	// Only the director can validate a file whose masks it must first replace.
+	p.req.Masked = config.HasMasks(files) &&
+		(ds.HasErrors() || slices.ContainsFunc(ds, func(d config.Diagnostic) bool { return d.Code == config.CodeMasked }))
+	if !mixed && !p.req.Masked && (ds.HasErrors() || p.req.Strict && ds.Count(config.Warning) > 0) {
 		return input.Invalid(p.c, ds, files, "nothing was changed")
 	}
 	if p.c.Output == "table" { // the directors get the converted files, and cannot report this
@@ -153,8 +158,11 @@ func (p *pusher) pushFile(ctx context.Context, path string) error {
 	if err := p.refuseHostFile(ctx, cl, st); err != nil {
 		return err
 	}
-	if err := p.confirmRemovedVIPs(st, read); err != nil {
-		return err
+	isOtherError := func(d config.Diagnostic) bool { return d.Severity == config.Error && d.Code != config.CodeMasked }
+	if mayLackVIPs := p.req.Masked && slices.ContainsFunc(ds, isOtherError); !mayLackVIPs {
+		if err := p.confirmRemovedVIPs(st, read); err != nil {
+			return err
+		}
 	}
 	if p.local {
 		return p.pushLocal(ctx, cl, read)

@@ -21,6 +21,7 @@ type Identity struct {
 	Secure      bool // enable_script_security
 	umask       int
 	network     *os.File // network namespace; nil: the current one
+	output      *os.File // nil: /dev/null
 }
 
 // defaultUmask is keepalived's: only the script's user can read what it writes.
@@ -46,8 +47,10 @@ func DefaultIdentity() Identity { return Identity{umask: defaultUmask} }
 
 // Credential resolves the user and group of a command. nil means no change.
 func Credential(c config.Command, id Identity) (*syscall.Credential, error) {
+	userName, groupName := "user "+strconv.Quote(id.User), "group "+strconv.Quote(id.group)
 	if c.User != "" {
 		id.User, id.group = c.User, c.Group
+		userName, groupName = "the command's user", "the command's group" // they may be arguments that lack quotes
 	}
 	if id.User == "" || os.Geteuid() != 0 {
 		return nil, nil // only root can become someone else
@@ -55,7 +58,7 @@ func Credential(c config.Command, id Identity) (*syscall.Credential, error) {
 	u, err := user.Lookup(id.User)
 	if err != nil {
 		if u, err = user.LookupId(id.User); err != nil {
-			return nil, fmt.Errorf("user %q does not exist on this host", id.User)
+			return nil, fmt.Errorf("%s does not exist on this host", userName)
 		}
 	}
 	gid := u.Gid
@@ -63,7 +66,7 @@ func Credential(c config.Command, id Identity) (*syscall.Credential, error) {
 		g, err := user.LookupGroup(id.group)
 		if err != nil {
 			if g, err = user.LookupGroupId(id.group); err != nil {
-				return nil, fmt.Errorf("group %q does not exist on this host", id.group)
+				return nil, fmt.Errorf("%s does not exist on this host", groupName)
 			}
 		}
 		gid = g.Gid

@@ -82,7 +82,7 @@ func (p *Process) Terminate() {
 	<-p.done
 }
 
-func outcome(st *os.ProcessState, err error, last string) (code int, text string) {
+func outcome(st *os.ProcessState, err error) (code int, text string) {
 	if st != nil && !st.Exited() {
 		code, text = -1, supervisor.SignalName(st)
 	} else if st != nil {
@@ -91,9 +91,6 @@ func outcome(st *os.ProcessState, err error, last string) (code int, text string
 	}
 	if err != nil && code == 0 { // waiting for the script failed
 		text += ", " + err.Error()
-	}
-	if last != "" {
-		text += ": " + last
 	}
 	return code, text
 }

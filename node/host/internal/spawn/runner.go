@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -27,7 +28,8 @@ const RunnerEnv = "QUORATE_SCRIPTS"
 // errNoRunner makes the Spawner start the script itself.
 var errNoRunner = errors.New("no script runner is available for this process")
 
-// request asks the runner to start a script. The descriptor of a network namespace accompanies it.
+// request asks the runner to start a script. The descriptor of a network namespace accompanies it, and
+// optionally one for the output.
 type request struct {
 	Argv, Extra       []string
 	User, Group       string // of the command
@@ -44,6 +46,9 @@ type reply struct {
 	Errno int    `json:",omitempty"`
 	Code  int
 	Text  string
+	// Quiet says that Text has none of the script's output. A runner of 0.12.0 adds it, and outlives an upgrade for as
+	// long as one of its scripts runs.
+	Quiet bool
 
 	Refusal checker.Refusal `json:",omitzero"` // the cause of Error
 }
@@ -81,7 +86,7 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) 
 		Secure: id.Secure, Umask: id.umask}
 	var cause error
 	for end := time.Now().Add(runnerAway); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		conn, answers, first, err := r.ask(o)
+		conn, answers, first, err := r.ask(o, id.output)
 		if cause = err; err != nil {
 			continue
 		}
@@ -96,17 +101,26 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) 
 		}
 		p := &Process{by: s, PID: first.Pid, done: make(chan struct{})}
 		go func() {
-			last := reply{Code: -1, Text: "the script runner (clusterd --serve-scripts) exited without " +
-				"reporting a result; the script itself may have succeeded"}
-			_ = answers.Decode(&last)
+			var last reply
+			err := answers.Decode(&last)
 			_ = conn.Close()
-			p.code, p.text = last.Code, last.Text
+			switch p.code = last.Code; {
+			case err != nil:
+				p.code, p.text = -1, "the script runner (clusterd --serve-scripts) exited without "+
+					"reporting a result; the script itself may have succeeded"
+			case last.Quiet:
+				p.text = last.Text
+			case last.Code < 0:
+				p.text = "ended by a signal"
+			default:
+				p.text = "exit " + strconv.Itoa(last.Code)
+			}
 			close(p.done)
 		}()
 		return p, nil
 	}
 	if r.absent.Swap(new(time.Now().Add(runnerAbsent))) == nil && s.Sandboxed != nil {
-		s.Sandboxed(c.Argv[0], cause)
+		s.Sandboxed(c.Name(), cause)
 	}
 	return nil, errNoRunner
 }
@@ -123,7 +137,7 @@ func CheckRunner(s *Spawner) error {
 	return conn.Close()
 }
 
-func (r *runner) ask(o request) (*net.UnixConn, *json.Decoder, reply, error) {
+func (r *runner) ask(o request, output *os.File) (*net.UnixConn, *json.Decoder, reply, error) {
 	var first reply
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: r.path, Net: "unix"})
 	if err != nil {
@@ -133,7 +147,11 @@ func (r *runner) ask(o request) (*net.UnixConn, *json.Decoder, reply, error) {
 	network, err := os.Open("/proc/thread-self/ns/net")
 	if err == nil {
 		b, _ := json.Marshal(o) // cannot fail
-		_, _, err = conn.WriteMsgUnix(append(b, '\n'), unix.UnixRights(int(network.Fd())), nil)
+		fds := []int{int(network.Fd())}
+		if output != nil {
+			fds = append(fds, int(output.Fd()))
+		}
+		_, _, err = conn.WriteMsgUnix(append(b, '\n'), unix.UnixRights(fds...), nil)
 		_ = network.Close()
 	}
 	if err == nil {
@@ -207,14 +225,18 @@ func Serve(ctx context.Context, l *net.UnixListener, policy *scriptpolicy.Policy
 const maxRequest = 1 << 20
 
 func (s *Spawner) serve(conn *net.UnixConn) {
-	o, network, err := readRequest(conn)
+	o, files, err := readRequest(conn)
 	if err != nil {
+		closeAll(files)
 		return
 	}
 	answers := json.NewEncoder(conn)
-	p, err := Start(s, config.Command{Argv: o.Argv, User: o.User, Group: o.Group}, o.Extra,
-		Identity{User: o.OwnUser, group: o.OwnGroup, Secure: o.Secure, umask: o.Umask, network: network})
-	_ = network.Close()
+	id := Identity{User: o.OwnUser, group: o.OwnGroup, Secure: o.Secure, umask: o.Umask, network: files[0]}
+	if len(files) > 1 {
+		id.output = files[1]
+	}
+	p, err := Start(s, config.Command{Argv: o.Argv, User: o.User, Group: o.Group}, o.Extra, id)
+	closeAll(files)
 	if err != nil {
 		r := reply{Error: err.Error(), Refusal: checker.RefusalOf(err)}
 		if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "fork/exec" {
@@ -233,39 +255,47 @@ func (s *Spawner) serve(conn *net.UnixConn) {
 	}()
 	select {
 	case <-p.done:
-		_ = answers.Encode(reply{Code: p.code, Text: p.text})
+		_ = answers.Encode(reply{Code: p.code, Text: p.text, Quiet: true})
 	case <-gone:
 		p.Abandon()
 	}
 }
 
-func readRequest(conn *net.UnixConn) (o request, network *os.File, err error) {
+// readRequest returns a request with at least one file. The caller closes the files, also after an error.
+func readRequest(conn *net.UnixConn) (o request, files []*os.File, err error) {
 	_ = conn.SetReadDeadline(time.Now().Add(5 * time.Second))
 	defer func() { _ = conn.SetReadDeadline(time.Time{}) }()
 	var text []byte
-	buf, rights := make([]byte, 64<<10), make([]byte, unix.CmsgSpace(4))
+	buf := make([]byte, 64<<10)
 	for len(text) == 0 || text[len(text)-1] != '\n' {
-		n, nr, _, _, err := conn.ReadMsgUnix(buf, rights)
-		if err == nil && (n == 0 || len(text) > maxRequest) {
-			err = errors.New("invalid request")
-		}
-		if err != nil {
-			if network != nil {
-				_ = network.Close()
-			}
-			return o, nil, err
-		}
-		text = append(text, buf[:n]...)
-		if m, err := unix.ParseSocketControlMessage(rights[:nr]); err == nil && len(m) == 1 &&
-			network == nil {
-			if fds, err := unix.ParseUnixRights(&m[0]); err == nil {
-				unix.CloseOnExec(fds[0])
-				network = os.NewFile(uintptr(fds[0]), "network")
-			}
+		n, more, err := receive(conn, buf)
+		text, files = append(text, buf[:n]...), append(files, more...)
+		if err != nil || n == 0 || len(text) > maxRequest || len(files) == 0 {
+			return o, files, errors.New("invalid request")
 		}
 	}
-	if network == nil {
-		return o, nil, errors.New("no network namespace")
+	return o, files, json.Unmarshal(text, &o)
+}
+
+// receive reads into buf, and returns the up to two files that came with the data.
+func receive(conn *net.UnixConn, buf []byte) (n int, files []*os.File, err error) {
+	rights := make([]byte, unix.CmsgSpace(2*4))
+	n, size, _, _, err := conn.ReadMsgUnix(buf, rights) // sets close-on-exec
+	if err != nil {
+		return 0, nil, err
 	}
-	return o, network, json.Unmarshal(text, &o)
+	messages, err := unix.ParseSocketControlMessage(rights[:size])
+	for _, m := range messages {
+		fds, _ := unix.ParseUnixRights(&m)
+		for _, fd := range fds {
+			files = append(files, os.NewFile(uintptr(fd), "received"))
+		}
+	}
+	return n, files, err
+}
+
+func closeAll(files []*os.File) {
+	for _, f := range files {
+		_ = f.Close()
+	}
 }

@@ -1,8 +1,10 @@
 package spawn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"runtime"
@@ -28,9 +30,9 @@ type Spawner struct {
 	Policy *scriptpolicy.Policy // nil allows everything
 	// Sandboxed, if set, is called when scripts begin to run without the runner that they should have.
 	Sandboxed func(script string, cause error)
-	masks     bool    // the thread has its own umask
-	runner    *runner // nil: start scripts directly
-	drain     drain
+	Output    *os.File // of all scripts; nil: /dev/null
+	masks     bool     // the thread has its own umask
+	runner    *runner  // nil: start scripts directly
 
 	mu     sync.Mutex
 	ending map[*Process]bool // sent SIGTERM, not yet SIGKILL
@@ -58,7 +60,6 @@ func New() *Spawner {
 		}
 		close(started)
 		defer runtime.UnlockOSThread() // otherwise the thread exits, which signals every script
-		defer s.drain.close()
 		for {
 			select {
 			case f := <-s.tasks:
@@ -75,17 +76,12 @@ func New() *Spawner {
 // ErrClosed is returned by Start after Close.
 var ErrClosed = errors.New("shutting down; no more scripts are started")
 
-// fork starts cmd on the thread of the Spawner. If no drain process can be started, the output is
-// nil and the script writes to /dev/null, as under keepalived.
-func (s *Spawner) fork(cmd *exec.Cmd, id Identity) (out *output, err error) {
+// fork starts cmd on the thread of the Spawner.
+func (s *Spawner) fork(cmd *exec.Cmd, id Identity) error {
 	errs := make(chan error, 1)
 	task := func() {
 		if s.masks {
 			unix.Umask(id.umask)
-		}
-		if out, _ = newOutput(&s.drain); out != nil {
-			cmd.Stdout, cmd.Stderr = out.write, out.write
-			defer out.write.Close()
 		}
 		back, err := enter(id.network)
 		if err == nil {
@@ -95,14 +91,10 @@ func (s *Spawner) fork(cmd *exec.Cmd, id Identity) (out *output, err error) {
 	}
 	select {
 	case s.tasks <- task:
+		return <-errs
 	case <-s.done:
-		return nil, ErrClosed
+		return ErrClosed
 	}
-	if err := <-errs; err != nil {
-		out.finish()
-		return nil, err
-	}
-	return out, nil
 }
 
 // Close refuses new scripts and kills those that have ignored SIGTERM, since nobody will be left to
@@ -122,6 +114,12 @@ func Start(s *Spawner, c config.Command, extra []string, id Identity) (*Process,
 	if len(c.Argv) == 0 {
 		return nil, errors.New("empty command")
 	}
+	if name := c.Name(); name != c.Argv[0] {
+		if _, err := exec.LookPath(c.Argv[0]); err != nil { // the error quotes the secret part
+			return nil, &fs.PathError{Op: "fork/exec", Path: name, Err: syscall.ENOENT}
+		}
+	}
+	id.output = cmp.Or(id.output, s.Output)
 	if p, err := s.runner.run(s, c, extra, id); !errors.Is(err, errNoRunner) {
 		return p, err
 	}
@@ -171,14 +169,16 @@ func (s *Spawner) exec(argv []string, cred *syscall.Credential, id Identity) (*P
 	cmd.Dir = "/"
 	cmd.Env = scriptEnv(cred)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM, Credential: cred}
-	out, err := s.fork(cmd, id)
-	if err != nil {
+	if id.output != nil {
+		cmd.Stdout, cmd.Stderr = id.output, id.output
+	}
+	if err := s.fork(cmd, id); err != nil {
 		return nil, err
 	}
 	p.PID = cmd.Process.Pid
 	go func() {
 		err := cmd.Wait()
-		p.code, p.text = outcome(cmd.ProcessState, err, out.finish())
+		p.code, p.text = outcome(cmd.ProcessState, err)
 		close(p.done)
 	}()
 	return p, nil

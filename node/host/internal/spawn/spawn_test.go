@@ -49,32 +49,31 @@ func trackAll(t *testing.T, s *notify.Scripts, out chan node.ScriptResult) {
 		want string // a regular expression
 	}{
 		{"a file that can be read", config.Command{Argv: []string{"<" + plain}}, `^0 exit 0$`},
-		{"a file that cannot", config.Command{Argv: []string{"</nonexistent/x y'$(id)"}},
-			`^[12] exit [12]: .*/nonexistent/x y'\$\(id\): No such file`},
+		{"a file that cannot", config.Command{Argv: []string{"</nonexistent/x'$(id)"}},
+			`^[12] exit [12]$`},
 		{"a file another user may not read", config.Command{Argv: []string{"<" + plain}, User: "nobody"},
-			`^[12] exit [12]: .*Permission denied`},
+			`^[12] exit [12]$`},
 		{"a port that answers", config.Command{Argv: []string{"</dev/tcp/" + strings.Replace(port.Addr().String(), ":", "/", 1)}}, `^0 exit 0$`},
-		{"a port that does not", config.Command{Argv: []string{"</dev/tcp/127.0.0.1/1"}}, `^1 exit 1: .*(refused|/1)`},
+		{"a port that does not", config.Command{Argv: []string{"</dev/tcp/127.0.0.1/1"}}, `^1 exit 1$`},
 		{"good", sh("exit 0"), `^0 exit 0$`},
-		{"bad", sh("echo one; echo; echo two >&2; exit 3"), `^3 exit 3: two$`},
+		{"bad", sh("echo one; echo; echo two >&2; exit 3"), `^3 exit 3$`},
 		{"killed", sh("kill -9 $$"), `^-1 signal 9 \(killed\)$`},
-		{"no #!", config.Command{Argv: []string{plain}}, `^4 exit 4: from ` + plain + `$`},
+		{"no #!", config.Command{Argv: []string{plain}}, `^4 exit 4$`},
 		{"not there", config.Command{Argv: []string{"/nonexistent/x"}}, `^disabled /nonexistent/x: no such file or directory$`},
 		{"no interpreter", config.Command{Argv: []string{dangling}},
 			`^disabled .*/dangling needs the interpreter "/no/such/sh", which does not exist$`},
 		{"not executable", config.Command{Argv: []string{locked}}, `^disabled .*/locked: permission denied$`},
 		{"not in PATH", config.Command{Argv: []string{"no-such-program"}}, `^disabled .*no-such-program.*not found`},
+		{"a variable for a shell", config.Command{Argv: []string{"PW=s3cr3t", "psql"}}, `^disabled PW=\*{8}: no such file or directory$`},
 		{"empty", config.Command{}, `^disabled empty command$`},
-		{"control characters", sh(`printf 'a\033[31mb\377\n'; exit 1`), `^1 exit 1: a \[31mb\?$`},
-		{"long line", sh("head -c 100000 /dev/zero | tr '\\0' x; exit 1"), `^1 exit 1: x{200}$`},
 		{"output held open", sh("sleep 30 & exit 0"), `^0 exit 0$`},
 		{"own group, no inherited files",
-			sh(`ls /proc/self/fd | tr '\n' ' '; test $$ = $(ps -o pgid= -p $$)`), `^0 exit 0: 0 1 2 3$`}, // 3 is ls reading
+			sh(`test "$(ls /proc/self/fd | tr -d '\n')" = 0123 && test $$ = $(cut -d' ' -f5 /proc/$$/stat)`), `^0 exit 0$`}, // 3 is ls reading
 		{"no such user", config.Command{Argv: []string{"/bin/true"}, User: "nobody-of-that-name"},
-			`^disabled user "nobody-of-that-name" does not exist on this host$`},
+			`^disabled the command's user does not exist on this host$`},
 		{"no such group", config.Command{Argv: []string{"/bin/true"}, User: "nobody", Group: "none-such"},
-			`^disabled group "none-such" does not exist on this host$`},
-		{"another user", func() config.Command { c := sh("id -un; exit 1"); c.User = "nobody"; return c }(), `^1 exit 1: nobody$`},
+			`^disabled the command's group does not exist on this host$`},
+		{"another user", func() config.Command { c := sh("test $(id -un) = nobody"); c.User = "nobody"; return c }(), `^0 exit 0$`},
 	}
 	for _, tt := range tests {
 		if tt.cmd.User != "" {

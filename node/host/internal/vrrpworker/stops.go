@@ -58,7 +58,7 @@ func (w *worker) judgeStoppers() {
 		if !broken {
 			continue
 		}
-		c := node.Condition{Kind: node.EventScriptStopsKeepalived, Subject: cmp.Or(s.Script.Name, s.Script.Command.Argv[0]),
+		c := node.Condition{Kind: node.EventScriptStopsKeepalived, Subject: cmp.Or(s.Script.Name, s.Script.Command.Name()),
 			Text: s.Text(), Todo: d.Hint, SinceAt: clock.Instant()}
 		for _, was := range before {
 			if was.Subject == c.Subject {

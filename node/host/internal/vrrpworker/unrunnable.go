@@ -114,7 +114,7 @@ func (s neededScripts) unrunnable(policy *scriptpolicy.Policy) (r fitness.Report
 			instances = []string{fitness.Every}
 		}
 		for _, name := range instances {
-			r.Update(name, func(f *fitness.Facts) { f.Scripts.Add(p.Argv[0]) })
+			r.Update(name, func(f *fitness.Facts) { f.Scripts.Add(p.Name()) })
 		}
 	}
 	return r

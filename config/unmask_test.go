@@ -1,0 +1,176 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"quorate/config/internal/schema"
+)
+
+// Every way to write a command, after every keyword that takes one, in every kind of line.
+func TestArgumentsAreNotShown(t *testing.T) {
+	commands := []string{`"/x s3cr3t"`, `"/x 10.0.0.1 6379 s3cr3t" nobody`, `"/x -p s3cr3t" # why`, `/x s3cr3t`,
+		`/x -p y s3cr3t`, `"/x" s3cr3t`, `'/x a s3cr3t'`, `"x.sh s3cr3t"`, `"PW=s3cr3t /x"`, `PW=s3cr3t /x`,
+		`"/usr/bin/env PW=s3cr3t /x"`, `"/bin/sh -c 'a | b s3cr3t'"`, `"/bin/sh -c \"a #s3cr3t\""`, `"/bin/sh -c "a s3cr3t""`,
+		`"/x a#s3cr3t"`, `/x a#s3cr3t`, `"/x { s3cr3t }"`, `"/x s3cr3t`, `"/x 's3cr3t"`, `"'/x s3cr3t'"`, `"/x;s3cr3t"`,
+		"\"/x\ts3cr3t\"\r", `" /x s3cr3t "`, `"/x s3cr3t";`, `"/x $A"`, `"/x ${B}x"`, `$C`, `"$C"`, `$D`, `"$E"`, `“/x s3cr3t”`}
+	lines := []string{"%s %s", "@d1 %s %s", "@d2 %s %s", "# %s %s", "!%s %s", "// %s %s", "%sx %s", "$L=%s %s\n$L",
+		"$L= \\\n %s %s\n$L"}
+	variables := map[string]string{"$A": "$A=s3cr3t\n", "${B}": "$Z=s3cr3t\n$B=$Z\n", "$C": "$C=/x s3cr3t\n",
+		"$D": "$D=\"/x s3cr3t\"\n", "$E": "$Y=x s3cr3t\n$E=/bin/$Y\n"}
+	blocks := map[string]string{"global_defs": "global_defs {\n%\n}\n", "vrrp_script": "vrrp_script s {\n%\n}\n",
+		"vrrp_track_process": "vrrp_track_process p {\n%\n}\n", "vrrp_sync_group": "vrrp_sync_group g {\n%\n}\n",
+		"vrrp_instance": "vrrp_instance i {\n%\n}\n", "virtual_server": "virtual_server 10.0.0.1 80 {\n%\n}\n",
+		"virtual_server.real_server": "virtual_server 10.0.0.1 80 {\nreal_server 10.0.0.2 80 {\n%\n}\n}\n"}
+	blocks["virtual_server.real_server.MISC_CHECK"] = strings.Replace(blocks["virtual_server.real_server"], "%", "MISC_CHECK {\n%\n}", 1)
+	turn := 0
+	for _, k := range Keywords() {
+		if !slices.Contains(schema.CommandKeywords(), k.Name) {
+			continue
+		}
+		for _, command := range commands {
+			for _, line := range lines {
+				if turn++; k.Name != "script" && turn%11 != 0 {
+					continue
+				}
+				text := strings.Replace(blocks[k.Block], "%", fmt.Sprintf(line, k.Name, command), 1)
+				for name, definition := range variables {
+					if strings.Contains(command, name) {
+						text = definition + text
+					}
+				}
+				if text == "" {
+					t.Fatalf("no example of the block %q", k.Block)
+				}
+				checkShown(t, text, text)
+			}
+		}
+	}
+}
+
+const storedSecrets = `$T=s3cr3t1
+$DIR=/etc/keepalived
+global_defs {
+    smtp_server 10.0.0.25
+    smtp_auth lb s3cr3t2
+}
+cluster {
+    webhook slack https://h.example/s3cr3t3
+    webhook slack https://h.example/s3cr3t4
+    fence on
+}
+vrrp_instance A {
+    priority 100
+    authentication { auth_pass s3cr3t5 }
+    notify_master "${DIR}/move.sh --token $T" root
+    @d1 notify_fault "/x s3cr3t6"
+    @d2 notify_fault "/x s3cr3t7"
+    # notify_stop "/x s3cr3t8"
+    notify_stop "/x s3cr3t9" # at the end
+}
+vrrp_instance B {
+    notify_master "${DIR}/move.sh s3cr3tA"
+}
+# ******** services ********
+include services.conf
+`
+
+const storedServices = `virtual_server 10.0.0.1 80 {
+    real_server 10.0.0.2 80 {
+        MISC_CHECK { misc_path "/check s3cr3tB" }
+    }
+    real_server 10.0.0.3 80 {
+        HTTP_GET {
+            url { path /h?s3cr3tC
+                status_code 200 }
+            url { path /h?s3cr3tD
+                status_code 204 }
+        }
+    }
+}
+`
+
+// An edit of the masked text has the effect of the same edit of the real text, or is refused.
+func TestRestoreSecrets(t *testing.T) {
+	stored := Files{"k": storedSecrets, "services.conf": storedServices}
+	plain, _ := Inline("k", stored)
+	masked, _ := Inline("k", MaskSecrets(stored))
+	replace := func(pairs ...string) func(string) string { return strings.NewReplacer(pairs...).Replace }
+	// lines passes the text from the line with from to the line before the one with to through edit.
+	lines := func(from, to string, edit func(before, part, after string) string) func(string) string {
+		return func(text string) string {
+			i := strings.LastIndexByte(text[:strings.Index(text, from)], '\n') + 1
+			j := strings.LastIndexByte(text[:i+strings.Index(text[i:], to)], '\n') + 1
+			return edit(text[:i], text[i:j], text[j:])
+		}
+	}
+	toEnd := func(before, part, after string) string { return before + after + part }
+	remove := func(before, _, after string) string { return before + after }
+	commentOut := func(before, part, after string) string {
+		return before + "#" + strings.ReplaceAll(strings.TrimSuffix(part, "\n"), "\n", "\n#") + "\n" + after
+	}
+	swapURLs := lines("url {", "        }\n    }\n}", func(before, part, after string) string {
+		l := strings.SplitAfter(part, "\n")
+		return before + strings.Join(l[2:], "") + l[0] + l[1] + after
+	})
+	for name, edit := range map[string]func(string) string{
+		"nothing":            replace(),
+		"priority":           replace("priority 100", "priority 90"),
+		"layout":             replace("    ", "\t", "B {", "B\n{", "MISC_CHECK { ", "MISC_CHECK {\n"),
+		"comment":            replace("at the end", "last"),
+		"beside twins":       replace("fence on", "fence off"),
+		"one of twin blocks": replace("204", "200-299"),
+		"new server":         replace("    real_server 10.0.0.3", "    real_server 10.0.0.9 80 {\n    }\n    real_server 10.0.0.3"),
+		"new script":         replace("priority 100", "priority 100\nnotify_backup \"/y mine\""),
+		"blocks reordered":   lines("vrrp_instance A", "vrrp_instance B", toEnd),
+		"twins reordered":    swapURLs,
+		"server removed":     lines("10.0.0.2 ", "10.0.0.3", remove),
+		"server commented":   lines("10.0.0.2 ", "10.0.0.3", commentOut),
+		"old line removed":   lines("# notify_stop", "at the end", remove),
+		"line commented":     replace("@d1 notify_fault", "# @d1 notify_fault"),
+	} {
+		got, ds := RestoreSecrets("f", Files{"f": edit(masked)}, "k", stored, []string{"d1"})
+		if len(ds) > 0 || got["f"] != edit(plain) {
+			t.Errorf("%s: %s\n%s", name, ds.Text(nil), got["f"])
+		}
+	}
+	if got, ds := RestoreSecrets("k", MaskSecrets(stored), "k", stored, nil); len(ds) > 0 || got["services.conf"] != storedServices {
+		t.Errorf("several files: %s\n%s", ds.Text(nil), got)
+	}
+	for name, edit := range map[string]func(string) string{
+		"another program":       replace("/check", "/leak"),
+		"another keyword":       replace("@d1 notify_fault", "@d1 notify_backup"),
+		"another director":      replace("@d1", "@d3"),
+		"another instance":      replace("vrrp_instance B", "vrrp_instance C"),
+		"another server":        replace("10.0.0.2 ", "10.0.0.9 "),
+		"another target":        replace("HTTP_GET {", "HTTP_GET {\nconnect_ip 10.0.0.9"),
+		"another mail server":   replace("10.0.0.25", "10.0.0.9"),
+		"another directory":     replace("$DIR=/etc/keepalived", "$DIR=/tmp"),
+		"one more argument":     replace(`/check ********`, `/check ******** -v`),
+		"a readable field":      replace("priority 100", "priority ********"),
+		"a readable variable":   replace("fence on", "fence $T"),
+		"a future director":     replace("fence on", "@d9 fence $T"),
+		"a file name":           replace("fence on", "include $T"),
+		"a condition":           replace("fence on", "$C=@$T fence on\n$C"),
+		"a line as a variable":  replace(`    @d1 notify_fault`, "$X= \\\n@d1 notify_fault", "    @d2", "foo {\n$X\n}\n@d2"),
+		"an unmasked variable":  lines("${DIR}/move.sh", "@d1", remove),
+		"an old line uncovered": replace(`# notify_stop`, `notify_stop`),
+		"old and new swapped":   replace("# notify_stop", "notify_stop", "    notify_stop", "# notify_stop"),
+		"one of twins removed":  func(s string) string { return strings.Replace(s, "    webhook slack ********\n", "", 1) },
+		"both twins changed":    replace("status_code 20", "status_code 30"),
+	} {
+		_, ds := RestoreSecrets("f", Files{"f": edit(masked)}, "k", stored, []string{"d1"})
+		if text := ds.Text(nil); !ds.HasErrors() || ds[0].Line == 0 || ds[0].Hint == "" || strings.Contains(text, "s3cr3t") {
+			t.Errorf("%s: %q", name, text)
+		}
+	}
+	damaged := Files{"k": "vrrp_script s {\n script \"/x --token ********\"\n}\n"}
+	if _, ds := Parse("k", damaged, Options{}); ds.HasErrors() {
+		t.Errorf("a generation that was stored with a mask does not open: %s", ds.Text(nil))
+	}
+	if _, ds := RestoreSecrets("k", MaskSecrets(damaged), "k", damaged, nil); !ds.HasErrors() {
+		t.Error("a stored mask is stored again")
+	}
+}
