@@ -54,11 +54,12 @@ func testAnsible(t *testing.T, version, next string, packages ...string) {
 	l.play().expect(nil, nil)
 	l.play("--check", "--limit", "a1").expect(nil, nil, "a push changes all directors of a", "That includes a2,")
 
-	// The template overwrites a manual change.
+	// The template overwrites a manual change only on request.
 	for _, c := range l.clusters {
 		l.must(c[0], "clusterctl get --show-secrets | sed 's/priority 150/priority 155/' | clusterctl push --watch 0 -")
 	}
-	l.vars = append(l.vars, "top=160", "quorate_version="+next)
+	l.play("--limit", "b").expect(nil, l.clusters[1][:1], "quorate_overwrite=true")
+	l.vars = append(l.vars, "quorate_overwrite=true", "top=160", "quorate_version="+next)
 	l.play("--check", "--diff", "--limit", "b").expect(l.clusters[1], nil, "priority 155 -> 160", "would install")
 	l.expectCluster(1, version, 2)
 

@@ -7,7 +7,7 @@ quorate_witness: false
 quorate_package_dir: ""
 quorate_config: ""
 quorate_message: pushed by Ansible
-quorate_overwrite: true
+quorate_overwrite: false
 quorate_push_args: []
 quorate_policy: []
 quorate_replace_keepalived: false

@@ -39,9 +39,9 @@ argument_specs:
         type: str
         default: pushed by Ansible
       quorate_overwrite:
-        description: Overwrite changes that were pushed by other means.
+        description: Overwrite changes that were pushed by other means, such as rs add. Otherwise a template that lacks them is refused.
         type: bool
-        default: true
+        default: false
       quorate_push_args:
         description: Further arguments for clusterctl push.
         type: list

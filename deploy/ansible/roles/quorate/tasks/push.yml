@@ -9,6 +9,16 @@
     _quorate_can_push: >-
       {{ not ansible_check_mode
          or (_quorate_status.nodes | length > 0 and not _quorate_joining and not _quorate_policy_changed) }}
+    # The role's pushes, newest first. Earlier versions of the role can be told only by the message.
+    _quorate_history: "{{ _quorate_history_result.stdout | default('[]', true) | from_json or [] }}"
+    _quorate_pushes: >-
+      {{ (_quorate_history | selectattr('id', 'match', 'ansible-') | list
+          + _quorate_history | selectattr('message', 'defined') | selectattr('message', 'eq', quorate_message) | list)
+         | sort(attribute='number', reverse=true) }}
+    # With this line, clusterctl refuses a template that lacks the changes since the role's last push.
+    _quorate_origin: >-
+      {{ '# made from generation %d (%.10s); clusterctl push reads this line'
+         | format(_quorate_pushes[0].number, _quorate_pushes[0].hash) if _quorate_pushes else '' }}
   block:
     - name: Check the other directors
       ansible.builtin.import_tasks: stop_on_failure.yml
@@ -46,13 +56,21 @@
           To change one director, use @NAME lines. To push nothing, add -e quorate_config=
       when: _quorate_absent | length > 0
 
+    - name: Read the history
+      ansible.builtin.command: clusterctl history -o json
+      register: _quorate_history_result
+      changed_when: false
+      check_mode: false
+      when: _quorate_can_push
+
     - name: Run clusterctl push
       ansible.builtin.command:
         argv: >-
-          {{ ['clusterctl', 'push', '-', '--yes', '--message', quorate_message] + quorate_push_args
+          {{ ['clusterctl', 'push', '-', '--yes', '--message', quorate_message, '--id', 'ansible-%d' % ((2 ** 60) | random)]
+             + quorate_push_args
              + (['--if-rev=' ~ _quorate_status.generation] if quorate_overwrite | bool else [])
              + (['--dry-run'] if ansible_check_mode else []) }}
-        stdin: "{{ _quorate_config_text }}"
+        stdin: "{{ _quorate_config_text | regex_replace('(?m)^# made from generation .*', '') }}\n{{ _quorate_origin }}"
       register: _quorate_push_result
       changed_when: _quorate_push_result.rc == 0 and _quorate_push_result.stdout is not search('^unchanged ', multiline=true)
       check_mode: false
@@ -70,3 +88,5 @@
         msg: >-
           {{ ansible_failed_result.results | default([ansible_failed_result]) | selectattr('stderr_lines', 'defined')
              | map(attribute='stderr_lines') | flatten or ansible_failed_result.msg }}
+          {{ 'Add those changes to the template, or discard them with -e quorate_overwrite=true'
+             if ansible_failed_result.rc | default(0) == 7 else '' }}
