@@ -133,8 +133,9 @@ func (s *oddSite) ours() (results []checker.Result, wrong []error) {
 	if found = append(found, probe.JudgeSSL(cfg.SSL)...); found.HasErrors() {
 		s.Fatal(found.Text(nil))
 	}
-	run, end := host.Prober(cfg.Global, nil)
-	defer end()
+	prober := host.NewOneShot(cfg, nil, nil)
+	defer prober.Close()
+	run := prober.Check
 	results = make([]checker.Result, len(s.servers))
 	var wg sync.WaitGroup
 	inBatch := make([]*checker.Result, len(s.servers))

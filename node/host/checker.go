@@ -4,13 +4,11 @@ import (
 	"context"
 	"log/slog"
 
-	"quorate/checker"
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node/host/generations"
 	"quorate/node/host/internal/checkworker"
 	"quorate/node/host/internal/loop"
-	"quorate/node/host/notify"
 	"quorate/node/host/supervisor"
 )
 
@@ -57,11 +55,4 @@ func RunChecker(ctx context.Context, cfg CheckerConfig) error {
 	defer flush()
 	return checkworker.Run(ctx, checkworker.Config{Config: c, BFD: cfg.BFD, Alone: cfg.Alone,
 		IPVSNamespace: cfg.IPVSNamespace, Speaker: cfg.Speaker, Suspended: cfg.Suspended})
-}
-
-// Prober returns a function that runs one attempt of a check as the checker worker would, with the
-// configuration's script user and within the policy. Call end when done.
-func Prober(g config.Global, p *notify.Policy) (run func(context.Context, *config.Check) checker.Result,
-	end func()) {
-	return checkworker.NewProber(g, p)
 }

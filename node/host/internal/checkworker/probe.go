@@ -1,21 +1,17 @@
 package checkworker
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/internal/program/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/internal/loop"
-	"quorate/node/host/internal/spawn"
 	"quorate/node/host/notify"
 )
 
@@ -89,16 +85,6 @@ func (p *prober) run(a node.RunProbe) {
 	r := p.scripts.Probe(ctx, a.Check.For(a.Server))
 	<-p.slots
 	p.loop.Post([]probe.Answer{{ID: string(a.ID), Took: time.Since(began), Result: r}})
-}
-
-// NewProber returns a function that runs one attempt of a check as the checker worker would, with the
-// configuration's script user and within the policy. Call end when done.
-func NewProber(g config.Global, p *scriptpolicy.Policy) (run func(context.Context,
-	*config.Check) checker.Result, end func()) {
-	scripts := notify.NewScripts(slog.New(slog.DiscardHandler), func(node.ScriptResult) {})
-	scripts.SetIdentity(spawn.IdentityOf(g))
-	scripts.Spawn.Policy = p
-	return scripts.Probe, scripts.Close
 }
 
 // isPlain reports whether a check can be batched. Batched checks bypass the policy.

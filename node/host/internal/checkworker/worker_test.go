@@ -2,6 +2,7 @@ package checkworker
 
 import (
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"runtime"
 	"slices"
@@ -21,6 +22,7 @@ import (
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/workertest"
+	"quorate/node/host/notify"
 	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
@@ -186,10 +188,11 @@ func TestChecksOfTheCloud(t *testing.T) {
 	if ds.HasErrors() {
 		t.Fatal(ds)
 	}
-	run, end := NewProber(cfg.Global, scriptpolicy.New(path))
-	defer end()
+	scripts := notify.NewScripts(slog.New(slog.DiscardHandler), nil)
+	scripts.Spawn.Policy = scriptpolicy.New(path)
+	defer scripts.Close()
 	c := cfg.VirtualServers[0].RealServers[0].Checks[0]
-	r := run(t.Context(), c)
+	r := scripts.Probe(t.Context(), c)
 	if isPlain(c) || !r.Skipped || !strings.Contains(r.Detail, "connect 169.254.169.254") {
 		t.Errorf("%+v", r)
 	}
