@@ -253,6 +253,7 @@ func TestSecrets(t *testing.T) {
 		"    real_server 192.168.2.222 80 {\n    }\n    real_server 192.168.2.221").Replace
 	edited := w.write("edited.conf", edit(masked))
 	as("operator", "client", "diff", edited)
+	as("operator", "client", "rs", "add", "192.168.2.240:80", "192.168.2.223", "--like", "192.168.2.221", "--dry-run")
 	if r := as("operator", "client", "push", edited, "--watch", "0"); r.code != 0 || stored() != edit(original) {
 		t.Errorf("an operator's edit: %v\nstored:\n%s", r, stored())
 	}
