@@ -41,9 +41,6 @@ type Result struct {
 	// Unanswered says that an HTTP check failed because the server refused, closed or ignored the connection,
 	// rather than for what it answered.
 	Unanswered bool
-	// Rejected says that the server itself failed the check: it refused or closed the connection, or answered wrongly.
-	// It is false if the cause may lie between this host and the server, as with a timeout or a script's failure.
-	Rejected bool
 }
 
 // Refusal says why the script policy or the host refused a program or a file. The zero value means that neither

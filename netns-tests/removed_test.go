@@ -58,8 +58,8 @@ func (s *twoArmed) staysClosed(event string, conns lab.Conns) {
 	}
 }
 
-// The connections of a server that refuses are reset at once, for good. Those of a silent one outlast an upgrade from
-// 0.11.0, which holds the server at weight 0, and a failover.
+// The connections of a silent server outlast an upgrade from 0.11.0, which holds the server at weight 0, and a failover.
+// Those of a server that refuses its checks wait too, until an operator resets them for good.
 func TestConnectionsOfRemovedServers(t *testing.T) {
 	needReleases(t)
 	if !inGuest(t) {
@@ -108,11 +108,19 @@ func TestConnectionsOfRemovedServers(t *testing.T) {
 	const reject = "iptables-legacy %s INPUT -p tcp --syn -j REJECT --reject-with tcp-reset"
 	s.sh("rs1", fmt.Sprintf(reject, "-A"))
 	s.awaitServers("d1", 2)
-	refused := s.on("rs1")
-	s.areReset("the server refuses", refused)
 	s.sh("rs1", fmt.Sprintf(reject, "-D"))
-	s.staysClosed("the server refuses", refused)
-	s.survive("another server has refused")
+	s.awaitServers("d1", 4)
+	s.survive("the server has refused its checks")
+
+	s.sh("rs1", fmt.Sprintf(reject, "-A"))
+	s.awaitServers("d1", 2)
+	refused := s.on("rs1")
+	s.ctl("d1", "rs", "maint", "10.0.0.221")
+	s.areReset("rs maint", refused)
+	s.sh("rs1", fmt.Sprintf(reject, "-D"))
+	s.ctl("d1", "rs", "ready", "10.0.0.221")
+	s.staysClosed("rs maint", refused)
+	s.survive("another server's connections were reset")
 }
 
 // heldRelease is the only one that keeps failed servers in the table: 0.11.0.

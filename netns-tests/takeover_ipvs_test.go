@@ -221,7 +221,7 @@ func balancersInOneNamespace(t *testing.T) {
 		t.Log("after", after)
 		w.tableIs(5*time.Second, "d1", append(entry("-u", 1), more...)...)
 		w.check(flow.Ask())
-		if now := w.shellOn("d1", sysctls); now != "1\n1\n" {
+		if now := w.shellOn("d1", sysctls); now != "1\n0\n" {
 			t.Errorf("after %s, the sysctls are %q", after, now)
 		}
 	}
@@ -264,12 +264,12 @@ func TestSysctlsAcrossConversion(t *testing.T) {
 		r.stateDir("d1"), r.director("d1").RunDir)
 	r.startKeepalived("d1", "unshare", "--mount", "sh", "-ec", private, "sh", r.keepalivedProgram(true))
 	r.owned(10*time.Second, "d1", vip, "d1")
-	sysctlsAre("1 1")
+	sysctlsAre("1 0")
 	r.convert("d1", "")
 	r.check(r.director("d1").Upgrade(r.ctx))
 	r.healthy("d1")
 	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 0)
-	sysctlsAre("1 1")
+	sysctlsAre("1 0")
 	r.end("d1", "keepalived", termSignal)
 	sysctlsAre("0 0")
 	if strings.Contains(r.logOf("d1"), "expire_nodest_conn is already on") {

@@ -38,6 +38,11 @@ func sharedChecks(c *config.Config) (list []sharedCheck) {
 	return list
 }
 
+func mayRemoveServer(a Action) bool {
+	r, _ := a.(Report)
+	return r.Entry.Event == EventCheckDown || r.Entry.Event == EventPanicOver
+}
+
 // balancerVerb runs a command for the balancer or its simulated kernel.
 func (d *director) balancerVerb(c *command) bool {
 	switch c.Cmd {
@@ -66,7 +71,6 @@ func (d *director) balancerVerb(c *command) bool {
 		}
 		r.Skipped, r.Silent = c.HasArg("skipped"), c.HasArg("silent")
 		r.OK = r.OK || r.Skipped
-		r.Rejected = !r.OK && !r.Silent && !c.HasArg("unanswered")
 		_, r.Refusal.Line, _ = strings.Cut(r.Detail, PolicyLacks)
 		d.s.Step(d.now, ProbeResult{ID: ProbeID(detail[:strings.IndexByte(detail, '\n')]), Result: r})
 	case "present":

@@ -365,7 +365,14 @@ func (d *director) drain(b *strings.Builder) {
 		count = 0
 	}
 	var reached []Reached // by the vrrp worker
-	for _, a := range append(d.e.Ready(), d.s.Ready()...) {
+	actions := append(d.e.Ready(), d.s.Ready()...)
+	for _, a := range actions {
+		// The reading that counts a server's connections before its removal is answered at once, and not printed.
+		if a == (ReadTable{}) && slices.ContainsFunc(actions, mayRemoveServer) {
+			table, _ := d.kernel.Table()
+			d.answers = append(d.answers, TableRead{Table: table})
+			continue
+		}
 		if tell, ok := a.(TellReached); ok {
 			reached = append(reached, tell.Services...)
 		}

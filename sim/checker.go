@@ -287,7 +287,7 @@ func probeResult(c *config.Check, need invariant.Need, r kernel.Result) checker.
 	case r.Cause == kernel.NoSource && c.Kind != "UDP_CHECK":
 		return checker.Result{Detail: r.Detail, Skipped: true, Silent: true}
 	}
-	return checker.Result{OK: r.OK, Detail: r.Detail, Rejected: r.Cause == kernel.Refused}
+	return checker.Result{OK: r.OK, Detail: r.Detail}
 }
 
 // waysOf are the cards that lead to real servers. Those behind a router are on none of them.

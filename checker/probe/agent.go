@@ -32,9 +32,7 @@ func agent(ctx context.Context, _ Host, c *config.Check) checker.Result {
 		r.Silent = ctx.Err() == nil
 		return r
 	}
-	r := advice(line)
-	r.Rejected = !r.OK && !r.Silent
-	return r
+	return advice(line)
 }
 
 func answer(ctx context.Context, c *config.Check) (string, error) {

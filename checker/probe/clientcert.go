@@ -110,18 +110,13 @@ var lastPresented atomic.Pointer[presentation]
 func presentCertificate(f *config.TLSFiles) (*tls.Certificate, error) {
 	cert, err := clientCertificate(f)
 	if err != nil {
-		return nil, certificateError{err}
+		return nil, err
 	}
 	if len(cert.Certificate) > 0 {
 		lastPresented.Store(&presentation{f.Certificate.V, cert, time.Now()})
 	}
 	return cert, nil
 }
-
-// certificateError means that this host cannot load its client certificate, which is no fault of the server.
-type certificateError struct{ error }
-
-func (e certificateError) Unwrap() error { return e.error }
 
 // PresentedCertificate returns the certificate from f that a check of this process has last sent to a server, or
 // nil if no server has requested it for an hour. f may be nil.

@@ -20,7 +20,7 @@ import (
 // judge compares a response with what the check expects.
 func judge(ctx context.Context, c *config.Check, u *config.URL, resp *response) checker.Result {
 	if !wantedCode(u, resp.status) {
-		return wrongAnswer("%sstatus %d, expected %s", place(u), resp.status, codes(u))
+		return failed("%sstatus %d, expected %s", place(u), resp.status, codes(u))
 	}
 	var problem string
 	var cause error // of a body that was not read to its end
@@ -36,8 +36,7 @@ func judge(ctx context.Context, c *config.Check, u *config.URL, resp *response) 
 		}
 	}
 	if problem != "" {
-		return checker.Result{Detail: place(u) + problem, Unanswered: unanswered(cause),
-			Rejected: cause == nil || fromServer(cause)}
+		return checker.Result{Detail: place(u) + problem, Unanswered: unanswered(cause)}
 	}
 	var digits [3]byte
 	return good("GET " + u.ShownPath() + ": status " + string(strconv.AppendInt(digits[:0], int64(resp.status), 10)))

@@ -23,7 +23,7 @@ func query(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	case err != nil:
 		return failure(ctx, c, about+": ", err)
 	case code != dns.RcodeSuccess:
-		return wrongAnswer("%s: the server answered %s", about, rcode(code))
+		return failed("%s: the server answered %s", about, rcode(code))
 	case answers == 1:
 		return good(about + ": 1 answer")
 	}

@@ -51,7 +51,7 @@ func path(ctx context.Context, _ Host, c *config.Check) checker.Result {
 		case err != nil:
 			return failed("%s", words(ctx, err, c))
 		case flags&tcpRST != 0:
-			return wrongAnswer("%s accepts packets for %s, but no process listens on that address and port",
+			return failed("%s accepts packets for %s, but no process listens on that address and port",
 				c.ConnectIP.V, front)
 		case flags != 0:
 			return good(fmt.Sprintf("%s answers packets for %s", c.ConnectIP.V, front))

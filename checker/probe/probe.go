@@ -110,11 +110,6 @@ func failed(format string, args ...any) checker.Result {
 	return checker.Result{Detail: fmt.Sprintf(format, args...)}
 }
 
-// wrongAnswer is the result of an attempt whose answer is not the expected one.
-func wrongAnswer(format string, args ...any) checker.Result {
-	return checker.Result{Detail: fmt.Sprintf(format, args...), Rejected: true}
-}
-
 func good(detail string) checker.Result { return checker.Result{OK: true, Detail: detail} }
 
 // dialer connects as a check asks for: from its address, port and interface, with its mark.
@@ -176,25 +171,12 @@ func applyBind(fd int, b *config.CheckBind) (err error) {
 // failure is the result of an attempt that ends with an error. If this host lacks the source address, port, interface
 // or socket, the attempt says nothing about the server, which keeps its state as in keepalived.
 func failure(ctx context.Context, c *config.Check, prefix string, err error) checker.Result {
-	r := checker.Result{Detail: prefix + words(ctx, err, c), Rejected: fromServer(err)}
+	r := checker.Result{Detail: prefix + words(ctx, err, c)}
 	switch no, _ := errors.AsType[syscall.Errno](err); no {
 	case syscall.EADDRNOTAVAIL, syscall.EADDRINUSE, syscall.ENODEV, syscall.EMFILE, syscall.ENFILE:
 		r.Skipped, r.Silent = true, true
 	}
 	return r
-}
-
-// fromServer reports whether an error shows that the server has refused the attempt or answered wrongly.
-func fromServer(err error) bool {
-	if no, ok := errors.AsType[syscall.Errno](err); ok {
-		return no == syscall.ECONNREFUSED || no == syscall.ECONNRESET || no == syscall.EPIPE
-	}
-	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
-		return false
-	}
-	_, ownLimit := errors.AsType[limitError](err)
-	_, ownCertificate := errors.AsType[certificateError](err)
-	return !ownLimit && !ownCertificate && !errors.Is(err, context.Canceled)
 }
 
 // words says why a connection attempt, or what came after it, failed.

@@ -41,9 +41,9 @@ func redis(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	case err != nil:
 		return fail("ROLE", err)
 	case role == "slave" || role == "replica":
-		return wrongAnswer("ROLE: the server is a replica")
+		return failed("ROLE: the server is a replica")
 	case role != "master":
-		return wrongAnswer("ROLE: %q, expected master", c.Conceal(role))
+		return failed("ROLE: %q, expected master", c.Conceal(role))
 	}
 	return good("ROLE: master")
 }

@@ -58,11 +58,6 @@ func TestStates(t *testing.T) {
 					d.Input)
 				r := run(t, at, block)
 				results[i] = fmt.Sprintf("%-10s %s\n", state, show(r))
-				// Only a server that has spoken is known to be at fault. An agent's failure says nothing about its server.
-				spoke := state != "hanging" && state != "half-open"
-				if want := !r.OK && !r.Silent && spoke; r.Rejected != want {
-					t.Errorf("%s, %s: Rejected is %v: %s", kind, state, r.Rejected, r.Detail)
-				}
 			})
 		}
 		wg.Wait()

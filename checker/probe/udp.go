@@ -109,14 +109,14 @@ func datagram(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	case !wanted:
 		return good(fmt.Sprintf("received a reply (%d bytes)", n))
 	case c.UDP.Reply.V == "" && n < c.UDP.MinReply.V:
-		return wrongAnswer("the reply has %d bytes; lower min_reply_length (now %d)", n, c.UDP.MinReply.V)
+		return failed("the reply has %d bytes; lower min_reply_length (now %d)", n, c.UDP.MinReply.V)
 	case c.UDP.Reply.V == "" && c.UDP.MaxReply.Set && n > c.UDP.MaxReply.V:
-		return wrongAnswer("the reply has %d bytes; raise max_reply_length (now %d)", n, c.UDP.MaxReply.V)
+		return failed("the reply has %d bytes; raise max_reply_length (now %d)", n, c.UDP.MaxReply.V)
 	case c.UDP.Reply.V == "": // keepalived applies the default maximum only together with a pattern
 	case n < c.UDP.MinReply.V || n > c.UDP.MaxReply.V:
-		return wrongAnswer("the reply has %d bytes, expected %d to %d", n, c.UDP.MinReply.V, c.UDP.MaxReply.V)
+		return failed("the reply has %d bytes, expected %d to %d", n, c.UDP.MinReply.V, c.UDP.MaxReply.V)
 	case !like(reply[:n], c.UDP.Reply.V):
-		return wrongAnswer("the reply begins with %x, expected %s", reply[:min(n, len(c.UDP.Reply.V)/2)],
+		return failed("the reply begins with %x, expected %s", reply[:min(n, len(c.UDP.Reply.V)/2)],
 			c.UDP.Reply.V)
 	}
 	return good(fmt.Sprintf("received the expected reply (%d bytes)", n))

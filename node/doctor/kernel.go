@@ -154,7 +154,10 @@ func (p *patient) checkIPVS() {
 	for _, s := range wanted {
 		have, is := p.Sysctls[strings.ReplaceAll(s.Name, ".", "/")]
 		if strings.HasSuffix(s.Name, ".expire_nodest_conn") && p.Config.Global.LVSExpireNoDest.V != "on" {
-			continue // clusterd turns it off while a removed real server may be fine
+			continue // clusterd turns it off while a removed real server may return
+		}
+		if strings.HasSuffix(s.Name, ".conn_reuse_mode") && have != "0" {
+			continue // it is 3 meanwhile, which includes 1
 		}
 		if is && have != s.Want && (have != s.Default || p.Running != nil) {
 			p.add(Warning, setSysctl(s.Name+"="+s.Want), "%s is %s, not %s", s.Name, have,

@@ -78,7 +78,7 @@ virtual_server fd00::100 80 {
 	full := func() bool { return strings.Count(run("ipvsadm", "-Sn"), "\n") == 4 }
 	hosttest.Eventually(t, 10*time.Second, full, log.String)
 	with := settings()
-	for _, want := range []string{"600 120 300\n", "expire_nodest_conn 1\n", "expire_quiescent_template 1\n",
+	for _, want := range []string{"600 120 300\n", "expire_nodest_conn 1\n", "expire_quiescent_template 0\n",
 		"conn_reuse_mode 1\n"} {
 		if !strings.Contains(with, want) {
 			t.Errorf("no %q in\n%s", want, with)

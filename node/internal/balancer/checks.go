@@ -48,7 +48,7 @@ func (cs *checks) remove(d *diff) {
 
 // inherit makes c continue where an identical check of the previous configuration is.
 func (cs *checks) inherit(c, was *check) {
-	c.m, c.shared, c.skipped, c.rejected = was.m, was.shared, was.skipped, was.rejected
+	c.m, c.shared, c.skipped = was.m, was.shared, was.skipped
 	c.started, c.startedDown, c.passed, c.silent, c.paused = true, was.startedDown, was.passed, was.silent, was.paused
 	if c.skipped != nil {
 		cs.skipped++
@@ -143,17 +143,8 @@ func (cs *checks) fileChanged(services []*service, ev event.FileNumber) {
 		case n != 0:
 			res.Weight = checker.Weight{Adds: true, N: n}
 		}
-		c.rejected = true // a failure in the file is deliberate, not a network fault
 		c.m.Step(cs.out.now, res)
 		cs.settle(c)
-		cs.reviewDoubt(c)
-	}
-}
-
-// reviewDoubt follows a result that may not have changed the verdict, but its reason.
-func (cs *checks) reviewDoubt(c *check) {
-	if c.server().inDoubt && c.rejected {
-		cs.pools.doubts.update(c.service)
 	}
 }
 
@@ -192,7 +183,6 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 	if unexplained || staysDown || ev.Skipped || c.skipped != nil {
 		r.explain(c, ev.Detail, ev.Skipped && !ev.Silent || c.m.Up())
 	}
-	c.rejected = ev.Rejected
 	cs.updateSkipped(c, ev)
 	cs.updateSilent(c, ev)
 	if c.shared != nil {
@@ -209,7 +199,6 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 		cs.out.Report(c.entry(event.EventCheckFailed, ev.Detail))
 	}
 	cs.settle(c)
-	cs.reviewDoubt(c)
 }
 
 func (cs *checks) tick() {

@@ -7,6 +7,7 @@
 //	overrides (overrides.go)  applies an operator's drain, maint and weight; drain.go ends drains
 //	  -> pools (pools.go)     decides which real servers get clients, and reports that (notify.go)
 //	  -> doubts (doubt.go)    decides whether the connections of the others stall, or are reset (expiry.go)
+//	  -> sticky (sticky.go)   decides whether sticky clients leave the servers of weight 0
 //	  -> Services.plan        builds the desired entries of the services that changed
 //	  -> package reconcile    brings the kernel's table in line
 //	  -> routing (routing.go) tells package announce which VIPs this director can serve

@@ -80,13 +80,15 @@ func (v *service) inTable(now time.Duration, k int) bool {
 func (v *service) mayBeFine(k int) bool {
 	r := &v.servers[k]
 	byOperator := r.drained || poolOrder(r.override).Mode == checker.Maint
-	relieved := r.cfg.Backup && v.pool.Up(k) && v.pool.Held() // the other servers are back
-	for _, c := range each(r.checks) {
-		if c.rejected && !c.opinion().Up {
-			return false
-		}
+	return !byOperator
+}
+
+func isLarge(t ipvs.Table) bool {
+	servers := 0
+	for _, e := range t {
+		servers += len(e.Destinations)
 	}
-	return !byOperator && !relieved
+	return servers > maxCounted
 }
 
 // read ends the doubts about servers that are about to be removed, and have no connections in t. The first reading

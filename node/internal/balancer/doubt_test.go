@@ -54,19 +54,22 @@ const (
 // doubtSite is a director with its kernel, in steps of 100 ms. Every real server has clients that keep sending.
 type doubtSite struct {
 	testing.TB
-	now     time.Duration
-	conf    *config.Config
-	s       *Services
-	kernel  ipvstest.Memory
-	saved   event.RememberServices
-	expires bool // expire_nodest_conn
-	pending map[time.Duration][]event.Event
+	now      time.Duration
+	conf     *config.Config
+	s        *Services
+	kernel   ipvstest.Memory
+	saved    event.RememberServices
+	expires  bool   // expire_nodest_conn
+	moves    bool   // expire_quiescent_template
+	onAction func() // may be nil
+	pending  map[time.Duration][]event.Event
 
 	active, inactive uint32 // the connections of each server
-	replies          [4]reply
+	templates        [5]uint32
+	replies          [5]reply
 	// For the last removal of each server, by its number:
-	removedAt, resetAt [4]time.Duration
-	expired            [4]bool // connection sync has been told
+	removedAt, resetAt [5]time.Duration
+	expired            [5]bool // connection sync has been told
 }
 
 func newDoubtSite(t testing.TB, setting, head, lines string) *doubtSite {
@@ -103,7 +106,9 @@ func (h *doubtSite) run(d time.Duration) {
 func (h *doubtSite) step(ev event.Event) {
 	h.s.Step(h.now, ev)
 	for _, a := range slices.Clone(h.s.Ready()) {
-		h.act(a)
+		if h.act(a); h.onAction != nil {
+			h.onAction()
+		}
 		for k := range h.removedAt {
 			if h.expires && h.isOut(k) && h.resetAt[k] == 0 {
 				h.resetAt[k] = h.now
@@ -129,6 +134,7 @@ func (h *doubtSite) act(a event.Action) {
 		for _, e := range table {
 			for k := range e.Destinations {
 				e.Destinations[k].ActiveConns, e.Destinations[k].InactiveConns = h.active, h.inactive
+				e.Destinations[k].PersistentConns = h.templates[e.Destinations[k].Addr.As4()[3]]
 			}
 		}
 		later(soon, event.TableRead{Table: table, HasConnections: len(table) > 0})
@@ -144,6 +150,7 @@ func (h *doubtSite) act(a event.Action) {
 		}
 	case event.TuneIPVS:
 		h.expires = slices.ContainsFunc(a.Sysctls, func(s event.Sysctl) bool { return s.Name == expireNoDest && s.Want == "1" })
+		h.moves = slices.ContainsFunc(a.Sysctls, func(s event.Sysctl) bool { return s.Name == expireQuiescent && s.Want == "1" })
 	case event.Expired:
 		for _, d := range a.Destinations {
 			h.expired[d.Server.Addr().As4()[3]] = true
@@ -155,14 +162,14 @@ func (h *doubtSite) act(a event.Action) {
 		if r == silence {
 			takes = time.Second
 		}
-		later(takes, event.ProbeResult{ID: a.ID, Result: checker.Result{OK: r == accepts, Rejected: r == refuses}})
+		later(takes, event.ProbeResult{ID: a.ID, Result: checker.Result{OK: r == accepts}})
 	}
 }
 
-// fates says what has become of the connections of each server.
+// fates says what has become of the connections of each server. The fourth is listed only once it has been removed.
 func (h *doubtSite) fates() string {
 	var list []string
-	for k := 1; k <= 3; k++ {
+	for k := 1; k <= 3 || k == 4 && h.removedAt[k] != 0; k++ {
 		fate := "served"
 		if waited := (h.resetAt[k] - h.removedAt[k]).Round(time.Minute); h.resetAt[k] != 0 {
 			fate = fmt.Sprint("reset after ", waited.Minutes())
@@ -197,19 +204,40 @@ func TestConnectionsOfRemovedServers(t *testing.T) {
 		h.expires = true
 	}
 	restart := func(h *doubtSite) { h.startWorker(); h.run(brief) }
+	const sorry, backup = "quorum 3\nsorry_server 10.2.0.4 80", "quorum 3\nreal_server 10.2.0.4 80 {\nbackup\n}"
+	maintAll := func(h *doubtSite) {
+		var list []event.ServerOrder
+		for k := range 3 {
+			list = append(list, event.ServerOrder{Server: serverAddr(k + 1).String(), Mode: "maint"})
+		}
+		h.step(event.ServerOrders{List: list})
+		h.run(brief)
+	}
+	reload := func(h *doubtSite) {
+		edited := *h.conf
+		edited.VirtualServers = []*config.VirtualServer{new(*h.conf.VirtualServers[0])}
+		h.step(event.Configure{Config: &edited})
+		h.run(brief)
+	}
 	for _, c := range []struct {
 		name, setting, head, lines string
 		steps                      steps
 		want                       string
 	}{
-		{"refuses", "", tcp, "", steps{fail(1, refuses, brief)}, "reset after 0; served; served"},
+		{"refuses", "", tcp, "", steps{fail(1, refuses, 3*minute)}, "stalled; served; served"},
+		{"keeps refusing", "", tcp, "", steps{fail(1, refuses, long)}, "reset after 4; served; served"},
 		{"silent", "", tcp, "", steps{fail(1, silence, 3*minute)}, "stalled; served; served"},
 		{"dh", "", tcp, "lb_algo dh", steps{fail(1, silence, long)}, "reset after 4; served; served"},
 		{"returns", "", tcp, "", steps{fail(1, silence, 3*minute), fail(1, accepts, long)}, "served; served; served"},
-		{"refuses later", "", tcp, "", steps{fail(1, silence, minute), fail(1, refuses, brief)}, "reset after 1; served; served"},
+		{"refuses later", "", tcp, "", steps{fail(1, silence, minute), fail(1, refuses, brief)}, "stalled; served; served"},
 		{"maint", "", tcp, "", steps{fail(1, silence, minute), maint}, "reset after 1; served; served"},
-		{"another is in doubt", "", tcp, "", steps{fail(1, silence, minute), fail(2, refuses, minute), fail(1, accepts, brief)},
-			"served; reset after 1; served"},
+		{"maint beside a failure", "", tcp, "", steps{fail(2, refuses, minute), maint}, "stalled; stalled; served"},
+		{"maint after a failure", "", tcp, "", steps{fail(2, refuses, minute), maint, fail(2, refuses, minute), fail(2, accepts, brief)},
+			"reset after 1; served; served"},
+		{"sorry", "", tcp, sorry, steps{fail(1, refuses, brief), fail(1, accepts, minute), reload}, "served; served; served; stalled"},
+		{"sorry for good", "", tcp, sorry, steps{fail(1, refuses, brief), fail(1, accepts, long)}, "served; served; served; reset after 4"},
+		{"idle sorry", "", tcp, sorry, steps{restart, maintAll}, "reset after 0; reset after 0; reset after 0"},
+		{"backup", "", tcp, backup, steps{fail(1, refuses, brief), fail(1, accepts, minute)}, "served; served; served; stalled"},
 		{"quorum", "", tcp, "quorum 3\nsorry_server 10.2.0.3 80", steps{fail(1, refuses, minute)}, "stalled; stalled; served"},
 		{"UDP", "", tcp, "protocol UDP", steps{onlyInactive, fail(1, silence, brief)}, "reset after 0; served; served"},
 		{"mark with UDP", "", mark, "", steps{onlyInactive, fail(1, silence, brief)}, "reset after 0; served; served"},
@@ -230,21 +258,23 @@ func TestConnectionsOfRemovedServers(t *testing.T) {
 	}
 }
 
-// Whatever the other servers do and whenever the worker restarts, the connections of a server that is only silent
+// Whatever the other servers do and whenever the worker restarts, the connections of a failed server
 // outlast doubtLimit, and end when no other server has been removed for that long.
-func TestSilentServerIsNeverResetEarly(t *testing.T) {
+func TestFailedServerIsNeverResetEarly(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		h := newDoubtSite(t, "", "10.1.0.1 80", []string{"", "quorum 2\nsorry_server 10.2.0.3 80"}[seed%2])
 		for range 30 {
 			if k := r.IntN(4); k == 0 {
 				h.startWorker()
-			} else if h.replies[k] = reply(r.IntN(3)); k == 1 && h.replies[k] == refuses {
-				h.replies[k] = silence
+			} else {
+				h.replies[k] = reply(r.IntN(3))
 			}
 			h.run(time.Duration(1+r.IntN(1<<r.IntN(12))) * 100 * time.Millisecond)
-			if waited := h.resetAt[1] - h.removedAt[1]; h.resetAt[1] != 0 && waited < doubtLimit-time.Second {
-				t.Fatalf("seed %d: reset after %v", seed, waited)
+			for k, at := range h.resetAt {
+				if waited := at - h.removedAt[k]; at != 0 && waited < doubtLimit-time.Second {
+					t.Fatalf("seed %d: server %d is reset after %v", seed, k, waited)
+				}
 			}
 		}
 		if h.run(doubtLimit + 10*time.Second); strings.Contains(h.fates(), "stalled") {
@@ -262,8 +292,9 @@ func TestStatusOfWaitingConnections(t *testing.T) {
 	} {
 		h := newDoubtSite(t, setting, "10.1.0.1 80", "")
 		h.replies[1] = silence
-		h.run(10 * time.Second)
 		h.replies[2] = refuses
+		h.run(10 * time.Second)
+		h.step(event.ServerOrders{List: []event.ServerOrder{{Server: "10.2.0.2:80", Mode: "maint"}}})
 		for _, wait := range []time.Duration{10 * time.Second, doubtLimit} {
 			h.run(wait)
 			services, _ := h.s.Status(nil)
@@ -284,7 +315,7 @@ func TestStallOutlastsPendingRemoval(t *testing.T) {
 	h := newDoubtSite(t, "", "10.1.0.1 80", "")
 	both := *h.conf
 	other, _ := config.Parse("k", config.Files{"k": "virtual_server 10.1.0.2 80 {\nprotocol TCP\n" +
-		"real_server 10.2.0.9 80 {\n}\n}\n"}, config.Options{})
+		"real_server 10.2.0.4 80 {\n}\n}\n"}, config.Options{})
 	both.VirtualServers = slices.Concat(h.conf.VirtualServers, other.VirtualServers)
 	h.step(event.Configure{Config: &both})
 	h.replies[1] = silence

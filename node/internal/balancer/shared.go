@@ -91,14 +91,9 @@ func (c *check) unshare(now time.Duration) {
 	c.shared = nil
 }
 
-// leftToPeers reports whether enough other directors run the check, and this one needs no result of its own. It needs
-// one about a server in doubt, because the votes do not say whether the server has refused.
+// leftToPeers reports whether enough other directors run the check, and this one needs no result of its own.
 func (c *check) leftToPeers() bool {
-	if c.shared == nil || c.shared.panel.Probes() {
-		return false
-	}
-	needsReason := !c.shared.verdict.Up && c.server().inDoubt
-	return !c.service.checksAll && !needsReason
+	return c.shared != nil && !c.shared.panel.Probes() && !c.service.checksAll
 }
 
 // watchReach takes the services whose reachability from this director decides its priority or its routes.
@@ -161,7 +156,7 @@ func (cs *checks) settlePanel(c *check) {
 	if o := sh.panel.Opinion(); o != sh.verdict {
 		wasUp, why := sh.verdict.Up, peerDown
 		if o.Up {
-			why, c.rejected = peerUp, false
+			why = peerUp
 		}
 		why, sh.verdict = cmp.Or(sh.panel.Tipped().Detail, why), o
 		c.server().explain(c, why, o.Up)

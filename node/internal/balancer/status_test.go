@@ -98,7 +98,7 @@ func TestReasonFollowsTheFailure(t *testing.T) {
 			s.Step(now, event.Tick{})
 			for _, a := range s.Ready() {
 				if p, is := a.(event.RunProbe); is {
-					s.Step(now, event.ProbeResult{ID: p.ID, Result: checker.Result{Detail: reason, Rejected: true}})
+					s.Step(now, event.ProbeResult{ID: p.ID, Result: checker.Result{Detail: reason}})
 				}
 			}
 		}

@@ -1,26 +1,36 @@
 package balancer
 
 import (
-	"slices"
-
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node/internal/event"
 )
 
-const expireNoDest = "net.ipv4.vs.expire_nodest_conn"
+const (
+	expireNoDest    = "net.ipv4.vs.expire_nodest_conn"
+	expireQuiescent = "net.ipv4.vs.expire_quiescent_template"
+	connReuseMode   = "net.ipv4.vs.conn_reuse_mode"
+)
 
-// ServiceSysctls are set while there are services. They move clients away from servers that are out
-// of service. By default the kernel drops their packets until the connection times out, which for
-// TCP takes 15 minutes.
+// ServiceSysctls are set while there are services, and no connections stall. They move clients away from removed
+// servers. By default the kernel drops their packets until the connection times out, which for TCP takes 15 minutes.
 func ServiceSysctls() []event.Sysctl {
 	return []event.Sysctl{
 		{Name: expireNoDest, Default: "0", Want: "1",
 			Otherwise: "clients of a removed real server wait for a timeout before they reconnect"},
-		{Name: "net.ipv4.vs.expire_quiescent_template", Default: "0", Want: "1",
-			Otherwise: "persistent clients stay with a real server of weight 0"},
-		{Name: "net.ipv4.vs.conn_reuse_mode", Default: "1", Want: "1",
+		{Name: connReuseMode, Default: "1", Want: "1",
 			Otherwise: "clients that reuse a source port may reach a real server that is out of service"},
+	}
+}
+
+// stallSysctls replace ServiceSysctls while connections stall. With DR and TUN, an ended connection stays in FIN_WAIT,
+// and the kernel would drop a SYN from the same client port with the removed server's other packets. Reuse mode 3
+// schedules that SYN anew, except in a persistent service (is_new_conn_expected in ip_vs_core.c). The mode is not
+// permanent, because with net.ipv4.vs.conntrack it costs each such client a retransmission.
+func stallSysctls() []event.Sysctl {
+	return []event.Sysctl{
+		{Name: expireNoDest, Default: "1", Want: "0", Otherwise: "a real server that fails its check loses its connections"},
+		{Name: connReuseMode, Default: "1", Want: "3"},
 	}
 }
 
@@ -54,25 +64,35 @@ func ActiveSysctls() []event.Sysctl {
 
 // tuning is the last TuneIPVS: the kernel-wide IPVS settings that this director has asked for.
 type tuning struct {
-	applied  bool
-	timeouts ipvs.Timeouts
-	stalls   bool // see expiry
-	connSync bool
-	active   bool // there are active-active VIPs
+	applied     bool
+	timeouts    ipvs.Timeouts
+	stalls      bool // see expiry
+	movesSticky bool // see stickyClients
+	connSync    bool
+	active      bool // there are active-active VIPs
 }
 
 func (t *tuning) apply(out *outbox, g *config.Global, stalls, connSync, active bool) {
+	t.update(out, g, stalls, false, connSync, active)
+}
+
+func (t *tuning) update(out *outbox, g *config.Global, stalls, movesSticky, connSync, active bool) {
 	want := tuning{true, ipvs.Timeouts{TCP: g.LVSTimeoutTCP.V, TCPFin: g.LVSTimeoutTCPFin.V, UDP: g.LVSTimeoutUDP.V},
-		stalls, connSync, active}
+		stalls, movesSticky, connSync, active}
 	if *t == want {
 		return
 	}
 	*t = want
 	a := event.TuneIPVS{Timeouts: t.timeouts, Sysctls: ServiceSysctls()}
 	if stalls {
-		a.Sysctls[slices.IndexFunc(a.Sysctls, func(s event.Sysctl) bool { return s.Name == expireNoDest })] = event.Sysctl{
-			Name: expireNoDest, Default: "1", Want: "0", Otherwise: "a real server that fails its check loses its connections"}
+		a.Sysctls = stallSysctls()
 	}
+	// The default is listed too, so the driver undoes the change of a daemon that this one replaces.
+	templates := event.Sysctl{Name: expireQuiescent, Default: "0", Want: "0"}
+	if movesSticky {
+		templates.Want = "1"
+	}
+	a.Sysctls = append(a.Sysctls, templates)
 	if connSync {
 		a.Sysctls = append(a.Sysctls, connSyncSysctls()...)
 	}

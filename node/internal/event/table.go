@@ -91,7 +91,7 @@ type TuneIPVS struct {
 type Sysctl struct {
 	Name          string
 	Default, Want string
-	Otherwise     string // the consequence of any value but Want
+	Otherwise     string // the consequence of any value but Want; empty: nothing to warn of
 	Must          bool   // set it even against an administrator's value
 }
 

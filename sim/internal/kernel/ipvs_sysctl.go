@@ -16,8 +16,8 @@ type ipvsSettings struct {
 }
 
 // fixedSysctls are the settings of which only one value is modelled, and those that no simulated packet depends on.
-const fixedSysctls = "conn_reuse_mode=1 backup_only=0 sync_threshold=3,0 sync_refresh_period=10 sync_retries=1 " +
-	"sync_persist_mode=0 sync_ports=1 sync_version=1 sloppy_sctp=1 schedule_icmp=1"
+const fixedSysctls = "conn_reuse_mode=1 conn_reuse_mode=3 backup_only=0 sync_threshold=3,0 sync_refresh_period=10 " +
+	"sync_retries=1 sync_persist_mode=0 sync_ports=1 sync_version=1 sloppy_sctp=1 schedule_icmp=1"
 
 // SetIPVSSysctls gives the named sysctls their values, and all others their defaults. It returns those that it
 // cannot model.

@@ -71,6 +71,6 @@ func (t *tuning) expiryFixed() bool {
 		return false
 	}
 	t.log.Info(expireNoDest + " is already on, so a real server that fails its check loses its connections. " +
-		`To keep those of a server that is only unreachable, add "lvs_expire_nodest_conn auto" to global_defs`)
+		`To let them wait for its return, add "lvs_expire_nodest_conn auto" to global_defs`)
 	return true
 }

@@ -189,8 +189,10 @@ func (t *tuning) setSysctl(v node.Sysctl) error {
 	case err != nil:
 		return err
 	case now != v.Default && !v.Must:
-		t.log.Warn("keeping the non-default value of "+v.Name+"; with this value, "+v.Otherwise,
-			"value", now, "recommended", v.Want)
+		if v.Otherwise != "" {
+			t.log.Warn("keeping the non-default value of "+v.Name+"; with this value, "+v.Otherwise,
+				"value", now, "recommended", v.Want)
+		}
 		return nil
 	}
 	t.kept.Sysctls = append(t.kept.Sysctls, sysctlBefore{v.Name, now, v.Want})
