@@ -125,7 +125,7 @@ func (d *decoder) checkVRIDs() {
 	}
 }
 
-// checkStrict tells those who copied the line what it does to clients. Who says no_accept knows.
+// checkStrict warns about what strict mode does to clients, unless no_accept shows that this is intended.
 func (d *decoder) checkStrict() {
 	for kw, v := range map[string]Value[bool]{"vrrp_strict": d.cfg.Global.VRRPStrict,
 		"vrrp_skip_check_adv_addr": d.cfg.Global.SkipCheckAdvAddr} {
@@ -139,23 +139,28 @@ func (d *decoder) checkStrict() {
 				"quorate and keepalived 2.3 read this as off, but older keepalived ignores the argument and turns %s on", kw)
 		}
 	}
-	mute := map[Pos][]string{}
+	mute := map[Pos][]*Instance{}
 	for _, i := range d.cfg.Instances {
-		if i.Strict.V && !i.Accept.V && !i.Accept.Set && len(i.VIPs)+len(i.ExcludedVIPs) > 0 {
-			at := cmp.Or(i.Strict.Pos, d.cfg.Global.VRRPStrict.Pos)
-			mute[at] = append(mute[at], i.Name)
+		if i.StrictDrops() {
+			at := cmp.Or(i.AcceptIgnored.Pos, i.Strict.Pos, d.cfg.Global.VRRPStrict.Pos)
+			mute[at] = append(mute[at], i)
 		}
 	}
-	for at, names := range mute {
-		if more := len(names) - 5; more > 0 {
-			names = append(names[:5], fmt.Sprintf("and %d more", more))
+	for at, list := range mute {
+		var names []string
+		for _, i := range list[:min(5, len(list))] {
+			names = append(names, i.Name)
 		}
-		d.Warnf(at, "strict-mute", "vrrp_strict",
-			"delete vrrp_strict. If you want the packets dropped, add no_accept to the vrrp_instance to "+
-				"silence this warning",
+		if more := len(list) - len(names); more > 0 {
+			names = append(names, fmt.Sprintf("and %d more", more))
+		}
+		why := ""
+		if list[0].AcceptIgnored.Set {
+			why = ". VRRP version 2 ignores accept in strict mode, as in keepalived"
+		}
+		d.Warnf(at, "strict-mute", "vrrp_strict", list[0].StrictRemedy(),
 			"in strict mode the owner drops all packets to the VIPs of %s, so clients cannot reach a "+
-				"service on them",
-			strings.Join(names, ", "))
+				"service on them%s", strings.Join(names, ", "), why)
 	}
 }
 

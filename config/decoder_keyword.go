@@ -18,7 +18,7 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 	kw, path := s.Keyword(), s.Path()
 	hint := ""
 	what, unseen := "%q %s", lex.DescribeInvisible(kw)
-	if unseen != "" {
+	if unseen != "" && !lex.IsForeignComment(kw) {
 		what, hint = "%q %s: "+unseen, "retype the word with ordinary spaces around it"
 		if strings.HasPrefix(kw, lex.ByteOrderMark) {
 			hint = "remove the byte order mark, which can come from joining files: sed -i 's/^\\xEF\\xBB\\xBF//' FILE"
@@ -58,12 +58,11 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 		return
 	}
 	if path != "" {
-		// keepalived, measured: the } of an unknown block closes the block around it.
 		if hint != "" && !strings.HasSuffix(hint, "?") {
 			hint += ";"
 		}
-		hint = strings.TrimPrefix(hint+" keepalived would mistake this block's } for the end of the "+
-			path+" block, and ignore the remaining settings", " ")
+		hint = strings.TrimPrefix(hint+" keepalived mistakes this block's } for the end of the "+
+			path+" block"+s.Top.LossAfter(s), " ")
 	}
 	d.Errorf(s.Pos, "unknown-keyword", kw, hint, "unknown block "+what, lex.Shorten(kw), schema.Where(path))
 }
@@ -101,6 +100,9 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 			hint = "use: " + o.Modern
 		}
 		k := s.Scope.Lookup(o.ReadAs)
+		if k != nil && s.IsBlock && !k.IsBlock() {
+			return false // an unknown block
+		}
 		if k != nil {
 			d.Warnf(s.Pos, "obsolete", o.Word, hint, `%s %s. quorate reads this line as "%s"`, o.Word, o.Why, o.ReadAs)
 		} else {

@@ -66,6 +66,7 @@ type Instance struct {
 	VMACXmitBase           Value[bool]
 	VMACAddr               Value[bool]   // use_vmac_addr
 	Accept                 Value[bool]   // true unless no_accept
+	AcceptIgnored          Value[bool]   // an accept line, which version 2 ignores in strict mode
 	SkipCheckAdvAddr       Value[bool]   // skip_check_adv_addr
 	Strict                 Value[bool]   // strict_mode or vrrp_strict
 	V3ChecksumAsV2         Value[bool]   //
@@ -394,4 +395,22 @@ func (c *Config) HasStopScripts() bool {
 	return c.Global.NotifyFifo.Path.V != "" || c.Global.VRRPNotifyFifo.Path.V != "" ||
 		slices.ContainsFunc(c.Instances, func(i *Instance) bool { return i.NotifyStop != nil || i.Notify != nil }) ||
 		slices.ContainsFunc(c.SyncGroups, func(g *SyncGroup) bool { return g.NotifyStop != nil || g.Notify != nil })
+}
+
+// StrictDrops reports whether the owner drops all packets for the VIPs because of strict mode, and not because
+// no_accept asks for it.
+func (i *Instance) StrictDrops() bool {
+	return i.Strict.V && !i.Accept.V && !i.Accept.Set && len(i.VIPs)+len(i.ExcludedVIPs) > 0
+}
+
+// StrictRemedy is the advice for an instance with StrictDrops.
+func (i *Instance) StrictRemedy() string {
+	line := "vrrp_strict"
+	if i.Strict.Set {
+		line = "strict_mode"
+	}
+	if i.AcceptIgnored.Set {
+		return "delete " + line + `, or use "version 3" on all routers, which obeys accept`
+	}
+	return "delete " + line + ". If you want the packets dropped, add no_accept to the vrrp_instance"
 }

@@ -254,11 +254,8 @@ func (x *crossCheck) instances() {
 		}
 		x.same(all)
 		x.mixed(name, all)
-		for k, p := range all {
-			for j, q := range all[:k] {
-				x.hears(q, p, j == 0)
-			}
-		}
+		x.multicastGroups(name, all)
+		x.peers(name, all)
 		x.priorities(name, all)
 		x.preemption(name, all)
 		x.timers(name, all)

@@ -74,35 +74,68 @@ func (x *crossCheck) mixed(name string, all []placed) {
 		name, strings.Join(uni, ", "), strings.Join(multi, ", "))
 }
 
-// hears reports what keeps one director from hearing another: then both own the addresses. What is
-// wrong for a whole instance is said for its first pair only.
-func (x *crossCheck) hears(a, b placed, first bool) {
-	if (len(a.UnicastPeers) > 0) != (len(b.UnicastPeers) > 0) {
-		return // see mixed
-	}
-	if len(a.UnicastPeers) == 0 {
-		if a.McastDstIP.V != b.McastDstIP.V {
-			x.Errorf(cmp.Or(b.McastDstIP.Pos, b.Pos), "nodes-differ", "mcast_dst_ip",
+// multicastGroups reports the directors that send to another multicast group than the first one.
+func (x *crossCheck) multicastGroups(name string, all []placed) {
+	all = slices.DeleteFunc(slices.Clone(all), func(p placed) bool { return len(p.UnicastPeers) > 0 }) // see mixed
+	for _, p := range all {
+		if first := all[0]; p.McastDstIP.V != first.McastDstIP.V {
+			x.Errorf(cmp.Or(p.McastDstIP.Pos, p.Pos), "nodes-differ", "mcast_dst_ip",
 				"use the same setting on all directors, without an @ prefix",
-				"vrrp_instance %s: %s and %s send adverts to different multicast groups, so both would own the VIPs", a.Name, b.node, a.node)
+				"vrrp_instance %s: %s and %s send adverts to different multicast groups, so both would own the VIPs",
+				name, p.node, first.node)
 		}
-		return
 	}
-	for _, p := range []struct{ from, to placed }{{a, b}, {b, a}} {
-		src := p.to.UnicastSrcIP
-		if !src.Set || slices.ContainsFunc(p.from.UnicastPeers,
-			func(u Peer) bool { return u.Addr == src.V }) {
-			continue
-		}
-		hint := "add " + src.V.String() + " to unicast_peer. If NAT translates that address, ignore this warning"
-		if src.V == p.from.UnicastSrcIP.V {
-			hint = `both directors have the same unicast_src_ip; write "@NAME unicast_src_ip ADDRESS" for each`
-		}
-		x.Warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", hint,
-			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The "+
-				"unicast_peer list on %[2]s lacks %[3]s's address %[4]s (set at %[5]s)", p.from.Name,
-			p.from.node, p.to.node, src.V, src.Pos)
+}
+
+// peers reports each director whose unicast_src_ip is missing from the unicast_peer lists of others.
+func (x *crossCheck) peers(name string, all []placed) {
+	all = slices.DeleteFunc(slices.Clone(all), func(p placed) bool { return len(p.UnicastPeers) == 0 }) // see mixed
+	if x.sharedSource(all) {
+		return // the lists cannot be compared with wrong addresses
 	}
+	for _, to := range all {
+		src := to.UnicastSrcIP
+		silent := slices.DeleteFunc(slices.Clone(all), func(from placed) bool {
+			return from.node == to.node || slices.ContainsFunc(from.UnicastPeers, func(u Peer) bool { return u.Addr == src.V })
+		})
+		if src.Set && len(silent) > 0 {
+			x.Warnf(silent[0].UnicastPeers[0].Pos, "peer-missing", "unicast_peer",
+				"add "+src.V.String()+" to unicast_peer. If NAT translates that address, ignore this warning",
+				"vrrp_instance %s: %s gets no adverts from %s, and would become a second owner of the VIPs. The "+
+					"unicast_peer list lacks %[2]s's address %[4]s (set at %[5]s)",
+				name, to.node, nodeNames(silent), src.V, src.Pos)
+		}
+	}
+}
+
+// sharedSource reports directors with the same unicast_src_ip, as in a file that was copied from one of them. The
+// message names no instance, so the sink lists it once.
+func (x *crossCheck) sharedSource(all []placed) (found bool) {
+	for _, p := range all {
+		same := slices.DeleteFunc(slices.Clone(all), func(q placed) bool { return q.UnicastSrcIP.V != p.UnicastSrcIP.V })
+		if p.UnicastSrcIP.Set && len(same) > 1 && same[0].node == p.node {
+			found = true
+			x.Warnf(p.UnicastSrcIP.Pos, "same-source", "unicast_src_ip",
+				`replace the unicast_src_ip line with one "@NAME unicast_src_ip ADDRESS" per director. `+
+					`Replace the unicast_peer entries with one "@^NAME ADDRESS" per director (@^NAME means all `+
+					`directors except NAME). Then run clusterctl check`,
+				"%s have the same unicast_src_ip, but each director must send from its own address", nodeNames(same))
+		}
+	}
+	return found
+}
+
+// nodeNames returns "a", "a and b" or "a, b and c".
+func nodeNames(list []placed) string {
+	names := list[0].node
+	for k, p := range list[1:] {
+		if k == len(list)-2 {
+			names += " and " + p.node
+		} else {
+			names += ", " + p.node
+		}
+	}
+	return names
 }
 
 // groups finds sync groups with other members on another director: what changes state together here

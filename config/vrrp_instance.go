@@ -30,7 +30,7 @@ func instanceRules() []rule {
 		{block: I, keyword: "preempt_delay", args: 1, set: duration(6, 0, 1000*time.Second, func(d *decoder) *Value[time.Duration] { return &d.inst.PreemptDelay })},
 		{block: I, keyword: "authentication", open: func(*decoder, *syntax.Stmt) bool { return true }, close: closeAuth},
 		{block: A, keyword: "auth_type", args: 1, set: choice(func(d *decoder) *Value[string] { return &d.inst.AuthType }, "PASS", "AH")},
-		{block: A, keyword: "auth_pass", args: 1, set: password(func(d *decoder) *Value[string] { return &d.inst.AuthPass })},
+		{block: A, keyword: "auth_pass", args: 1, set: authPass},
 		{block: I, keyword: "virtual_ipaddress", each: addressList(func(d *decoder) *[]Address { return &d.inst.VIPs }, "virtual_ipaddress")},
 		{block: I, keyword: "virtual_ipaddress_excluded",
 			each: addressList(func(d *decoder) *[]Address { return &d.inst.ExcludedVIPs },
@@ -107,6 +107,16 @@ func trackInterface(d *decoder, item *syntax.Stmt) {
 	d.inst.TrackIfaces = append(d.inst.TrackIfaces, Value[string]{V: t.Name, Set: true, Pos: t.Pos})
 }
 
+// authPassBytes is the size of the password in an advert (RFC 2338 5.3.10).
+const authPassBytes = 8
+
+func authPass(d *decoder, s *syntax.Stmt) {
+	if len(s.Words) > 2 || len(s.Words) == 2 && len(s.Words[1].Text) >= authPassBytes {
+		s.Cut = 0 // a comment takes nothing from the bytes that count
+	}
+	password(func(d *decoder) *Value[string] { return &d.inst.AuthPass })(d, s)
+}
+
 func closeAuth(d *decoder, s *syntax.Stmt) {
 	i := d.inst
 	switch {
@@ -123,12 +133,11 @@ func closeAuth(d *decoder, s *syntax.Stmt) {
 		d.Skipf(s.Pos, "missing-keyword", "auth_pass", "add: auth_pass PASSWORD (1 to 8 bytes)",
 			"authentication has no auth_pass")
 	}
-	if n := len(i.AuthPass.V); n > 8 {
-		// RFC 2338 5.3.10: the field has eight octets.
+	if n := len(i.AuthPass.V); n > authPassBytes {
 		d.Warnf(i.AuthPass.Pos, "truncated", "auth_pass", "shorten the password to its first 8 bytes; "+
 			"this does not change the adverts",
 			"auth_pass has %d bytes, but only the first 8 are sent and compared", n)
-		i.AuthPass.V = i.AuthPass.V[:8]
+		i.AuthPass.V = i.AuthPass.V[:authPassBytes]
 	}
 }
 
@@ -386,9 +395,7 @@ func (d *decoder) enforceStrict(i *Instance) {
 		i.VMACXmitBase = Value[bool]{}
 	}
 	if i.Version.V == 2 && i.Accept.Set && i.Accept.V && i.Priority.V != 255 { // RFC 3768 6.4.3
-		drop(i.Accept.Pos, "accept",
-			"VRRP version 2 allows only the address owner (priority 255) to accept packets for the VIPs")
-		i.Accept.V = false
+		i.Accept, i.AcceptIgnored = Value[bool]{}, i.Accept // see checkStrict
 	}
 	if i.DownTimerAdverts.V != 3 {
 		if i.DownTimerAdverts.Set {

@@ -281,7 +281,7 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		case i == nil || !slices.ContainsFunc(c.o.vips,
 			func(v *ownVIP) bool { return v.mute && v.addr.String() == f.name }):
 			return "pass", owner + " owns {VIP}"
-		case i.Strict.V && !i.Accept.Set:
+		case i.StrictDrops():
 			return "fail", owner + " owns {VIP} and drops all packets for it because of vrrp_strict. " +
 				"Delete vrrp_strict. If the VIP is only a gateway address, the drops are harmless: add " +
 				"no_accept instead to mark them as intended"

@@ -36,6 +36,8 @@ type Diagnostic struct {
 	Unlisted int `json:"unlisted,omitempty"`
 	// Name is what an "unknown-script" finding is about.
 	Name string `json:"-"`
+	// Resembles is the brace or comment character that a "lookalike-character" was typed for, or 0.
+	Resembles rune `json:"-"`
 	// Keepalived is what keepalived does with the line. Instead may have the line that it uses in its place.
 	Keepalived Reaction `json:"-"`
 	Instead    string   `json:"-"`
@@ -152,6 +154,11 @@ func (ds Diagnostics) Sort() {
 	})
 }
 
+// ErrorsLast orders by severity, so that the errors stay visible on a terminal.
+func (ds Diagnostics) ErrorsLast() {
+	slices.SortStableFunc(ds, func(a, b Diagnostic) int { return cmp.Compare(a.Severity, b.Severity) })
+}
+
 // CodeEncoding is the code of the note that a file was converted when it was read.
 const CodeEncoding = "file-encoding"
 
@@ -159,6 +166,9 @@ const CodeLineNumbers = "line-numbers"
 
 // CodeUnmatchedQuote is the code of a quote that is not closed on its line.
 const CodeUnmatchedQuote = "unmatched-quote"
+
+// CodeMasked is the code for asterisks in place of a secret.
+const CodeMasked = "masked-secret"
 
 // CodeNoRole is the code of "primary" with a check that cannot tell a primary from a replica.
 const CodeNoRole = "no-role-check"
@@ -203,6 +213,9 @@ var advice = []string{
 	CodeNoRole,
 }
 
+// IsWideBrace reports whether d is about a full-width brace that was typed for a block's brace.
+func (d Diagnostic) IsWideBrace() bool { return d.Resembles == '{' || d.Resembles == '}' }
+
 // MixesUnicast reports whether d says that some directors use unicast adverts and others multicast.
 func (d Diagnostic) MixesUnicast() bool {
 	return d.Code == "nodes-differ" && d.Keyword == "unicast_peer"
@@ -212,7 +225,7 @@ func (d Diagnostic) MixesUnicast() bool {
 // call it. Code that loads a stored generation or starts a daemon must not.
 func (ds Diagnostics) RejectNew() {
 	for i := range ds {
-		if ds[i].Code == CodeQuotes || ds[i].Code == CodeNoRole {
+		if ds[i].Code == CodeQuotes || ds[i].Code == CodeNoRole || ds[i].Code == CodeMasked {
 			ds[i].Severity = Error
 		}
 	}

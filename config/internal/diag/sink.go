@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"quorate/config/internal/lex"
 	"quorate/config/internal/redact"
 )
 
@@ -207,38 +206,47 @@ func (s *Sink) Infof(p Pos, code, keyword, hint, format string, args ...any) {
 		Message: fmt.Sprintf(format, args...)})
 }
 
-// mergeCauses keeps one diagnostic where a warning about pasted text and another diagnostic have the
-// same cause.
+// mergeCauses keeps one diagnostic where two have the same cause. Sharing a line is not enough for that.
 func mergeCauses(ds Diagnostics) Diagnostics {
-	lineOf := func(d Diagnostic) Pos { return Pos{File: d.File, Line: d.Line} }
-	syntax := func(d Diagnostic) bool {
-		return d.Severity == Error && (d.Code == "unknown-keyword" || d.Code == "missing-brace")
-	}
 	punctuation := func(d Diagnostic) bool { return d.Code == CodeComment || d.Code == CodeSemicolon }
-	broken, lookalikes, reported := map[Pos]bool{}, map[Pos]bool{}, map[Pos]bool{}
+	var errors, causes Diagnostics
+	reported := map[Pos]bool{}
 	for _, d := range ds {
-		switch {
-		case syntax(d):
-			broken[lineOf(d)] = true
-		case d.Code == CodeLookalike:
-			lookalikes[lineOf(d)] = true
+		if d.Severity == Error {
+			errors = append(errors, d)
 		}
-		if d.Severity >= Warning && !punctuation(d) {
-			reported[d.Pos] = true
-		}
+		reported[d.Pos] = reported[d.Pos] || d.Severity >= Warning && !punctuation(d)
 	}
-	ds = slices.DeleteFunc(ds, func(d Diagnostic) bool {
-		if lookalikes[lineOf(d)] && (syntax(d) || d.Code == "surplus-words" && broken[lineOf(d)] && d.More == 0) {
-			return true
-		}
-		return d.More == 0 &&
-			(punctuation(d) && reported[d.Pos] || d.Code == CodeInvisible && broken[lineOf(d)] &&
-				lex.DescribeInvisible(d.Keyword) != "")
-	})
 	for i, d := range ds {
-		if d.Code == CodeLookalike && broken[lineOf(d)] {
+		if d.Resembles != 0 && slices.ContainsFunc(errors, d.explains) {
 			ds[i].Severity = Error
+			causes = append(causes, d)
 		}
 	}
-	return ds
+	return slices.DeleteFunc(ds, func(d Diagnostic) bool {
+		switch {
+		case d.More > 0: // it stands for other lines too
+			return false
+		case d.Code == CodeInvisible: // the error about an unknown keyword names the character
+			return slices.ContainsFunc(errors, d.inUnknownKeyword)
+		case d.Code == "surplus-words":
+			return slices.ContainsFunc(causes, func(c Diagnostic) bool { return c.Pos == d.Pos })
+		case punctuation(d):
+			return reported[d.Pos]
+		}
+		return slices.ContainsFunc(causes, func(c Diagnostic) bool { return c.explains(d) })
+	})
 }
+
+// explains reports whether the error e comes from d, a lookalike of a brace or a comment character.
+func (d Diagnostic) explains(e Diagnostic) bool {
+	return d.inUnknownKeyword(e) || d.IsWideBrace() && e.Code == "missing-brace" && d.onLineOf(e)
+}
+
+// inUnknownKeyword reports whether e is about an unknown keyword, and d about a character of that word.
+func (d Diagnostic) inUnknownKeyword(e Diagnostic) bool {
+	offset := int(d.Column - e.Column)
+	return e.Code == "unknown-keyword" && d.onLineOf(e) && 0 <= offset && offset < len(e.Keyword)
+}
+
+func (d Diagnostic) onLineOf(e Diagnostic) bool { return d.File == e.File && d.Line == e.Line }

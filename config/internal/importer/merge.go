@@ -81,15 +81,12 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 	m.reportUnknownIDs(mains, ids, known)
 	m.level(files, 0)
 	text, findings := writeTokens(name, m.tokens, append(m.originals, m.unfolded...))
-	*m = merger{sharedSource: m.sharedSource} // Render needs the memory
+	*m = merger{} // Render needs the memory
 	for _, d := range findings {
 		s.Add(d)
 	}
 	ds := im.Render(name, source.Files{name: text}, nodes)
 	ds.RejectNew()
-	if m.sharedSource { // the peer lists cannot be checked against wrong source addresses
-		ds = slices.DeleteFunc(ds, func(d diag.Diagnostic) bool { return d.Code == "peer-missing" })
-	}
 	referToLeftOut(ds, findings, text)
 	said := map[int32]bool{} // lines for which Render has a more specific diagnostic
 	for _, d := range ds {
@@ -238,8 +235,6 @@ type merger struct {
 	// the last token that was commented out, and the reason
 	ignored *token
 	why     string
-
-	sharedSource bool // see reportSharedSource
 }
 
 // perNode are the settings that normally differ between directors. Other differences get a warning.
@@ -350,9 +345,6 @@ func (m *merger) slot(have []version, here, depth int) {
 		same, rest = cutEquivalent(rest)
 		m.statement(same, depth)
 		m.tokens[len(m.tokens)-1].variant = variants > 0
-		if first.kw == "unicast_src_ip" && len(same) > 1 {
-			m.reportSharedSource(m.names(same))
-		}
 	}
 	onlyDev := first.list && len(have) == here
 	if (variants > 1 || len(have) < here) && !onlyDev && !slices.Contains(perNode, first.kw) &&
@@ -450,18 +442,6 @@ func (m *merger) reportDifference(t *node, have []version, what string) {
 	k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: "files-differ", Keyword: t.kw,
 		Message: t.kw + " " + what,
 		Hint:    "if the difference is unintended, write the setting once, without an @ prefix"})
-}
-
-// reportSharedSource reports that the last token gives several directors one unicast_src_ip, as when a new
-// director is imported from another director's file.
-func (m *merger) reportSharedSource(who []string) {
-	k := m.tokens[len(m.tokens)-1]
-	m.sharedSource = true
-	k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: "same-source", Keyword: "unicast_src_ip",
-		Message: strings.Join(who, " and ") + " have the same unicast_src_ip, but each director must send from its own address",
-		Hint: `replace the unicast_src_ip line with one "@NAME unicast_src_ip ADDRESS" per director. ` +
-			`Replace the unicast_peer entries with one "@^NAME ADDRESS" per director (@^NAME means all ` +
-			`directors except NAME). Then run clusterctl check`})
 }
 
 func (m *merger) add(t token) *token {

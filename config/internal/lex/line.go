@@ -44,6 +44,20 @@ func IsForeignComment(word string) bool {
 		func(mark string) bool { return strings.HasPrefix(word, mark) })
 }
 
+// ForeignCommentStart returns the offset of the first word outside quotes that starts with // or /*, or else
+// CommentStart. The author meant the text from there on as a comment, but the parser reads it.
+func ForeignCommentStart(line string) int {
+	code, quoted := line[:CommentStart(line)], false
+	for i := range len(code) {
+		quoted = quoted != (code[i] == '"')
+		startsWord := i == 0 || IsBlank(code[i-1]) || strings.IndexByte(`"{}`, code[i-1]) >= 0
+		if !quoted && startsWord && (strings.HasPrefix(code[i:], "//") || strings.HasPrefix(code[i:], "/*")) {
+			return i
+		}
+	}
+	return len(code)
+}
+
 // SkipConditions removes @NAME prefixes.
 func SkipConditions(s string) string {
 	for strings.HasPrefix(s, "@") {

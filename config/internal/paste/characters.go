@@ -28,7 +28,7 @@ func findOddSpaces(name, text string) oddSpaces {
 	for line := range strings.SplitSeq(text, "\n") {
 		n++
 		visible := false
-		for i, c := range line[:lex.CommentStart(line)] {
+		for i, c := range line[:lex.ForeignCommentStart(line)] {
 			if c < 0x7f && lex.IsBlank(byte(c)) {
 				if visible {
 					break
@@ -96,7 +96,7 @@ func explainOddSpaces(name, text string, errs diag.Diagnostics) (cause diag.Diag
 type wideBraces struct {
 	first   diag.Pos
 	lines   map[int32]bool
-	inValue bool // some may be part of a value, which a command must not change
+	inValue bool // some may be part of a value or a // comment, which a command must not change
 }
 
 var wideBraceInWord = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`｛[^\s｝]|[^\s｛｝]｝`) })
@@ -106,13 +106,13 @@ func findWideBraces(name, text string) wideBraces {
 	n := 0
 	for line := range strings.SplitSeq(text, "\n") {
 		n++
-		code, quoted := line[:lex.CommentStart(line)], false
+		code, prose, quoted := line[:lex.CommentStart(line)], lex.ForeignCommentStart(line), false
 		for i, c := range code {
 			switch {
 			case c == '"':
 				quoted = !quoted
 			case c != '｛' && c != '｝':
-			case quoted:
+			case quoted || i >= prose:
 				w.inValue = true
 			default:
 				if len(w.lines) == 0 {
@@ -137,10 +137,9 @@ func (w wideBraces) hint() string {
 // explainWideBraces returns an error if full-width braces on several lines have broken a file's blocks.
 func explainWideBraces(name, text string, errs diag.Diagnostics) (cause diag.Diagnostic, ok bool) {
 	w := findWideBraces(name, text)
-	broken := slices.ContainsFunc(errs, func(e diag.Diagnostic) bool {
-		return w.lines[e.Line] || e.Code == "missing-brace"
-	})
+	broken := slices.ContainsFunc(errs, func(e diag.Diagnostic) bool { return e.IsWideBrace() || e.Code == "missing-brace" })
 	return diag.Diagnostic{Severity: diag.Error, Code: diag.CodeLookalike, Pos: w.first, Hint: w.hint(),
+		Resembles: '{',
 		Message: fmt.Sprintf("%d lines have full-width braces (U+FF5B, U+FF5D), which look like "+
 			"{ and } but do not open or close a block", len(w.lines)),
 	}, broken && len(w.lines) > 1

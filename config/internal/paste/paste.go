@@ -18,9 +18,7 @@ func Explain(ds diag.Diagnostics, src source.Source) diag.Diagnostics {
 	ds = replaceWithCause(ds, src, explainOddSpaces, func(d diag.Diagnostic) bool {
 		return d.Code == diag.CodeInvisible || lex.DescribeInvisible(d.Keyword) != ""
 	})
-	return replaceWithCause(ds, src, explainWideBraces, func(d diag.Diagnostic) bool {
-		return d.Code == diag.CodeLookalike
-	})
+	return replaceWithCause(ds, src, explainWideBraces, diag.Diagnostic.IsWideBrace)
 }
 
 // An explainer looks for the common cause of the errors in one file.
@@ -62,8 +60,9 @@ func replaceWithCause(ds diag.Diagnostics, src source.Source, explain explainer,
 // such a file, because commenting out the broken lines would leave only fragments of it.
 func Damage(ds diag.Diagnostics) diag.Diagnostics {
 	return slices.DeleteFunc(ds, func(d diag.Diagnostic) bool {
-		damaged := d.Code == diag.CodeLookalike || d.Code == diag.CodeInvisible || d.Code == diag.CodeLineNumbers ||
-			d.Code == "unknown-keyword" && (lex.DescribeInvisible(d.Keyword) != "" || d.Hint == diag.HintLineNumber)
+		oddKeyword := lex.DescribeInvisible(d.Keyword) != "" && !lex.IsForeignComment(d.Keyword)
+		damaged := d.IsWideBrace() || d.Code == diag.CodeInvisible || d.Code == diag.CodeLineNumbers ||
+			d.Code == "unknown-keyword" && (oddKeyword || d.Hint == diag.HintLineNumber)
 		return d.Severity != diag.Error || !damaged
 	})
 }

@@ -14,16 +14,25 @@ import (
 // tell whether the statement or a brace is misplaced: up to the next top-level block, they must close
 // exactly the blocks that are open.
 
+// lineAt returns the current physical line if a position is on it, and otherwise "", as for text from variables.
+func (r *reader) lineAt(at diag.Pos) string {
+	if len(r.frames) == 0 {
+		return ""
+	}
+	f := r.frames[len(r.frames)-1]
+	if f.name != at.File || f.lineno != at.Line || at.Column < 1 || int(at.Column) > len(f.line) {
+		return ""
+	}
+	return f.line
+}
+
 // surplus returns the number of extra } from a position on the current line onward. It is negative if
-// some are missing, and 0 if unknown, as for text from variables.
+// some are missing, and 0 if unknown.
 func (r *reader) surplus(from diag.Pos) (n int) {
-	if len(r.frames) == 0 || r.lookedAhead > source.MaxBytes {
+	if r.lineAt(from) == "" || r.lookedAhead > source.MaxBytes {
 		return 0
 	}
 	f := r.frames[len(r.frames)-1]
-	if f.name != from.File || f.lineno != from.Line || from.Column < 1 || int(from.Column) > len(f.line) {
-		return 0
-	}
 	for _, l := range r.tree.stack[1:] {
 		if l.s.Open.File == f.name {
 			n--
@@ -82,10 +91,10 @@ func (b *builder) fit(w Word) *schema.Keyword {
 		}
 	}
 	if ended && b.surplus(w.Pos) > 0 {
-		b.sink.Errorf(b.closed, "unexpected-brace", "}",
-			"remove the extra }, here or above",
-			`this } closes the %s block too early: "%s" at %s still belongs `+
-				`inside the block`, l.Keyword(), lex.Shorten(w.Text), w.Pos)
+		b.addStray(strayBrace{at: b.closed, keyword: "}", after: b.newest,
+			hint: "remove the extra }, here or above",
+			message: fmt.Sprintf(`this } closes the %s block too early: "%s" at %s still belongs inside the block. `+
+				"keepalived ends the block here", l.Keyword(), lex.Shorten(w.Text), w.Pos)})
 		b.stack = append(b.stack, level{s: l, in: l.Def.Body})
 		b.last = nil
 		return b.in().Lookup(w.Text)

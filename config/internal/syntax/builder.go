@@ -17,9 +17,12 @@ type builder struct {
 	done    func(*Stmt)
 	stack   []level
 	last    *Stmt    // of the open block; may still get its {, or have been closed too early
+	newest  *Stmt    // the statement that was read last
 	closed  diag.Pos // of the last }
 	odd     *oddBrace
-	surplus func(from diag.Pos) int // reader.surplus
+	strays  []strayBrace             // of the open top-level block
+	line    func(at diag.Pos) string // reader.lineAt
+	surplus func(from diag.Pos) int  // reader.surplus
 	pool    []*Stmt
 	used    int
 	tooDeep bool
@@ -40,7 +43,7 @@ func (b *builder) alloc() *Stmt {
 		b.used++
 		s.Words, s.Children = s.Words[:0], s.Children[:0]
 		s.Rest, s.Glued, s.Def, s.Scope, s.IsBlock, s.anonymous, s.Cut = Line{}, "", nil, nil, false, false, 0
-		s.Cacheable = false
+		s.Cacheable, s.Top, s.searches = false, nil, 0
 		return s
 	}
 	s := &Stmt{}
@@ -60,6 +63,7 @@ func (b *builder) flushBlock() {
 // flush delivers a top-level statement and resets the pool.
 func (b *builder) flush(s *Stmt) {
 	b.last, b.odd = nil, nil
+	b.reportStrays(s)
 	if !s.anonymous {
 		b.done(s)
 	}
@@ -113,18 +117,17 @@ func (b *builder) Statement(words []Word) *Stmt {
 	s.Pos, s.Def, s.Scope = words[0].Pos, kw, b.in()
 	if len(b.stack) > 1 {
 		top := b.stack[len(b.stack)-1].s
-		top.Children = append(top.Children, s)
+		top.Children, s.Top = append(top.Children, s), b.stack[1].s
 	}
-	b.last = s
+	b.last, b.newest = s, s
 	return s
 }
 
 func (b *builder) Open(at diag.Pos) {
-	if b.last == nil || b.last.IsBlock {
-		b.sink.Errorf(at, "unexpected-brace", "{",
-			"put the block's keyword before the {, or remove the { and its matching }",
-			"this { has no keyword; the block's contents are ignored")
-		b.pushSkipped(at)
+	takesNone := b.last == nil || b.last.IsBlock || b.last.Def != nil && !b.last.Def.IsBlock()
+	inList := b.in() != nil && (b.in().IsList || len(b.in().Keywords) == 0)
+	if takesNone || inList {
+		b.openStray(at)
 		return
 	}
 	b.push(b.last, at)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -215,17 +214,25 @@ func lookalike(r rune) rune {
 	return 0
 }
 
-// checkCharacters reports the first misleading character of each kind in a line without its comment.
+// checkCharacters reports the first misleading character of each kind in a line without its comment. After a
+// // or /*, such a character is only prose: it is reported, but is never an error or the cause of one.
 func (r *reader) checkCharacters(l Line) {
 	if lex.IsASCII(l.Text) {
 		return
 	}
 	kw := lex.Shorten(lex.FirstWord(lex.SkipConditions(strings.TrimLeft(l.Text, lex.Blanks))))
-	var reported []string
+	prose := lex.ForeignCommentStart(l.Text)
+	reported := map[string]bool{}
 	warn := func(i int, code, hint, format string, args ...any) {
-		if !slices.Contains(reported, code) {
-			reported = append(reported, code)
-			r.sink.Warnf(l.PosAt(i), code, kw, hint, format, args...)
+		d := diag.Diagnostic{Severity: diag.Warning, Code: code, Pos: l.PosAt(i), Keyword: kw, Hint: hint,
+			Message: fmt.Sprintf(format, args...)}
+		c, _ := utf8.DecodeRuneInString(l.Text[i:])
+		if i < prose && strings.ContainsRune("｛｝＃！", c) {
+			d.Resembles = lookalike(c)
+		}
+		if kind := code + string(d.Resembles); !reported[kind] {
+			reported[kind] = true
+			r.sink.Add(d)
 		}
 	}
 	unclosed := strings.Count(l.Text, `"`)%2 != 0
@@ -245,7 +252,7 @@ func (r *reader) checkCharacters(l Line) {
 			warn(i, diag.CodeInvisible, "delete it, or replace it with an ordinary space",
 				"the invisible character %U is not a separator and becomes part of the word", c)
 		case isTypographicQuote(c):
-			if quote == 0 && startsWord || unclosed {
+			if i < prose && (quote == 0 && startsWord || unclosed) {
 				warn(i, diag.CodeQuotes, `use straight quotes ("). If the character belongs in the value, `+
 					`put straight quotes around the whole value`,
 					"the typographic quote %c (%[1]U) is read as part of the value, not as a quotation mark", c)

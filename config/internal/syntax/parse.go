@@ -45,7 +45,7 @@ type Result struct {
 // complete. The statement and its children are reused after each returns.
 func Parse(in Input, opt Options, each func(*Stmt)) Result {
 	r := &reader{src: in.Source, id: in.ConfigID, sink: in.Sink, opt: opt}
-	r.tree = &builder{sink: in.Sink, schema: in.Schema, done: each, surplus: r.surplus,
+	r.tree = &builder{sink: in.Sink, schema: in.Schema, done: each, surplus: r.surplus, line: r.lineAt,
 		stack: []level{{s: &Stmt{}, in: in.Schema.Root}}}
 	r.out, r.deferChecks = r.tree, opt.Cache != nil && opt.Cache.Expected() != Digest{}
 	if in.Lines != nil {

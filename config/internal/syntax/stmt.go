@@ -17,6 +17,7 @@ type Stmt struct {
 	Pos   diag.Pos
 	Def   *schema.Keyword // nil if the keyword is unknown here
 	Scope *schema.Block   // the enclosing block; nil if that is unknown
+	Top   *Stmt           // the top-level block around it, or nil
 	Rest  Line            // the text after the keyword, if Def.HasOwnQuoting
 	Glued string          // text that touches the keyword, which keepalived reads as part of it
 	Cut   Cut             // what a trailing comment may have cut off
@@ -27,6 +28,7 @@ type Stmt struct {
 	Digest    Digest   // set if Cacheable
 	Open      diag.Pos // of the {
 	Children  []*Stmt
+	searches  int // calls of LossAfter
 }
 
 func (s *Stmt) Keyword() string { return s.Words[0].Text }
@@ -188,6 +190,8 @@ const (
 // cutAt classifies the comment that starts at offset i.
 func cutAt(text string, i int) Cut {
 	switch {
+	case i > 0 && (text[i-1] == '"' || lex.ForeignCommentStart(text) < i): // the value has ended before
+		return 0
 	case i > 0 && !lex.IsBlank(text[i-1]):
 		return CutsRest
 	case i+1 < len(text) && !lex.IsBlank(text[i+1]):
