@@ -125,6 +125,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 		add(i.waits(e))
 		add(i.waitsForLease(e, now))
 		add(i.unenforcedLease(e))
+		add(i.strictDrops())
 	}
 	out = append(out, e.lossyPaths()...)
 	if e.otherDaemon.name != "" && (e.idle || len(e.instances) > 0) {
