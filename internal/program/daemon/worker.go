@@ -229,12 +229,14 @@ func test(s *settings) error {
 		found = append(found, judge.All(cfg, have, name)...)
 	}
 	found.Sort()
+	found.ErrorsLast()
 	fmt.Fprint(os.Stderr, found.Text(conffile.Source{}))
 	status := 0
 	for _, d := range found {
 		switch {
-		case d.Code == judge.CodeNoSecurity && d.Severity == config.Warning:
+		case d.Code == judge.CodeNoSecurity && d.Severity == config.Info:
 			status = exitSecurity
+		case d.Code == judge.CodeNoSecurity: // keepalived does not count a script that is missing
 		case slices.Contains([]string{judge.CodeNoProgram, judge.CodeNotRunnable, judge.CodeUnsafeProgram},
 			d.Code) && d.Keyword != "vrrp_script":
 			// keepalived looks at them when it runs them

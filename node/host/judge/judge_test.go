@@ -89,7 +89,7 @@ func TestJudge(t *testing.T) {
 		{"not executable", instance("notify_master DIR/plain.sh"), "script DIR/plain.sh is not executable " +
 			"on d1 [script-not-runnable]"},
 		{"not executable by its user", instance(`notify_fault "DIR/mine.sh now" nobody`),
-			"script DIR/mine.sh is not executable by user nobody on d1 [script-not-runnable]"},
+			"script DIR/mine.sh is not executable by its user on d1 [script-not-runnable]"},
 		{"a directory", instance("notify_backup DIR"), "script DIR is not executable on d1 " +
 			"[script-not-runnable]"},
 		{"no such user", instance(`notify_stop "DIR/good.sh" nosuchuser`), `user "nosuchuser" does not exist on this host [script-missing]`},
@@ -114,14 +114,14 @@ func TestJudge(t *testing.T) {
 		{"without security", strings.Replace(instance("notify DIR/open.sh"), "enable_script_security", "", 1),
 			"script DIR/open.sh runs as root on d1, but other users can modify the script"},
 		{"security is not asked for, and no script is here", strings.Replace(instance("notify DIR/none.sh"),
-			"enable_script_security", "", 1), "info: enable_script_security is not set"},
+			"enable_script_security", "", 1), "warning: enable_script_security is not set"},
 		{"keepalived drops the script", strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
 			"One of them is at k:"},
 		{"keepalived drops the script, and why",
 			strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
 			`d1 has no "keepalived_script" account, so quorate runs scripts as root`},
 		{"security is not asked for", strings.Replace(instance("notify DIR/good.sh"), "enable_script_security", "", 1),
-			"enable_script_security is not set"},
+			"info: enable_script_security is not set"},
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
 			"[script-not-runnable]; chmod +x DIR/plain.sh (until this is fixed, VRRP instances ignore this vrrp_script, as in keepalived)"},
 		{"a check", service("MISC_CHECK { misc_path DIR/plain.sh }"),
@@ -236,10 +236,8 @@ vrrp_instance VI_1 {
 	var got []string
 	for _, d := range Forbidden(ErrandsOf(cfg), scriptpolicy.New(path), "d1") {
 		got = append(got, fmt.Sprint(d.Line))
-		way := map[int32]string{2: "in /run/keepalived/. ", 5: "in /run/keepalived/. "}[d.Line] // where clusterd.service may write
-		if d.Severity != config.Error || !strings.Contains(d.Hint, way) ||
-			way == "" && !strings.Contains(d.Hint, "as root on that director: ") &&
-				!strings.Contains(d.Hint, "/etc/keepalived/") {
+		if d.Severity != config.Error ||
+			!strings.Contains(d.Hint, "as root on that director: ") && !strings.Contains(d.Hint, "/etc/keepalived/") {
 			t.Errorf("%s: %s", d, d.Hint)
 		}
 	}

@@ -23,7 +23,7 @@ const (
 	CodeNoProgram     = "script-missing"      // there is no such file, or no such user
 	CodeNotRunnable   = "script-not-runnable" // it is there and would fail whenever it is run
 	CodeUnsafeProgram = "unsafe-script"       // somebody else than root can change what root runs
-	// enable_script_security is not set; Info when no script is here
+	// enable_script_security is not set: Info for a script that was examined, Warning for one that was not found
 	CodeNoSecurity    = "script-security"
 	CodeNoDefaultUser = "script-user-missing" // enable_script_security makes keepalived drop scripts here
 	CodeNoUser        = "unknown-user"        // script_user names nobody
@@ -55,8 +55,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 	}
 	said := map[string]bool{}
-	// the first that would run, the first of all, the first that names no user
-	var found, first, ownerless *config.Program
+	// the first that would run, the first that root would run but is missing, the first that names no user
+	var found, missing, ownerless *config.Program
 	seen := map[string]bool{} // thousands of checks may differ only in an address
 	for _, c := range e.Programs {
 		key := strings.Join(append(handedOn(c.Argv), c.Argv[0], c.User, c.Group), "\x00")
@@ -74,9 +74,6 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		if strings.HasPrefix(c.Argv[0], "<") {
 			continue // a file that is to be readable, or not: that is the test
 		}
-		if first == nil {
-			first = &c
-		}
 		if ownerless == nil && c.User == "" {
 			ownerless = &c
 		}
@@ -85,6 +82,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			path = c.Argv[0] // it may be there, but not executable
 		}
 		st, err := os.Stat(path)
+		if err != nil {
+			path = c.Name() // the word may be an assignment of a secret
+		}
 		if err != nil && shellWords.MatchString(path) {
 			add(CodeNoProgram, "move the command into a script in /etc/keepalived/"+until[c.Block],
 				"%q is shell syntax rather than a program, so %s cannot run it", path, node)
@@ -92,6 +92,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		} else if err != nil {
 			add(CodeNoProgram, "install it on that host"+until[c.Block], "script %s does not exist on %s",
 				path, node)
+			if cmp.Or(c.User, id.User, "root") == "root" {
+				missing = cmp.Or(missing, &c)
+			}
 			continue
 		}
 		cred, err := spawn.Credential(c.Command, id)
@@ -110,7 +113,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		if !st.Mode().IsRegular() || !mayRun(st, cred) {
 			who := ""
 			if cred != nil && st.Mode()&0o111 != 0 {
-				who = " by user " + cmp.Or(c.User, id.User)
+				who = " by its user"
 			}
 			hint := "chmod +x " + shellescape.Quote(path)
 			add(CodeNotRunnable, hint+until[c.Block],
@@ -150,16 +153,17 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			}
 		}
 	}
-	if !id.Secure && first != nil {
-		d := config.Diagnostic{Severity: config.Info, Code: CodeNoSecurity, Pos: first.Pos,
-			Hint: "add \"enable_script_security\" and \"script_user NAME\" to global_defs, before the " +
-				"first script in the file",
-			Message: "enable_script_security is not set, so scripts run even if non-root users can modify " +
-				"them. keepalived reports this as a security violation"}
-		if found != nil {
-			d.Severity, d.Pos = config.Warning, found.Pos
-		}
-		out = append(out, d)
+	const hintSecurity = `add "enable_script_security" and "script_user NAME" to global_defs, before the ` +
+		"first script in the file"
+	if !id.Secure && found != nil { // a script that other users can modify has its own warning
+		out = append(out, config.Diagnostic{Severity: config.Info, Code: CodeNoSecurity, Pos: found.Pos,
+			Hint: hintSecurity, Message: "enable_script_security is not set. keepalived reports this as a " +
+				"security violation, even if only root can modify the scripts"})
+	}
+	if !id.Secure && missing != nil {
+		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoSecurity, Pos: missing.Pos,
+			Hint: hintSecurity, Message: fmt.Sprintf("enable_script_security is not set, so root would run %s even if "+
+				"other users can modify it. That cannot be checked, because it is not on %s", missing.Name(), node)})
 	}
 	if id.Secure && id.User == "" && ownerless != nil { // keepalived 2.2.7, measured
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,

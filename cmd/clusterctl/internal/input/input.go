@@ -1,7 +1,6 @@
 package input
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -182,12 +181,11 @@ func Invalid(c *cli.Session, ds config.Diagnostics, src config.Source, hint stri
 	return e
 }
 
-// ShowDiagnostics prints findings with their source lines. Errors come last, where they stay visible on a
-// terminal.
-func ShowDiagnostics(w io.Writer, ds []config.Diagnostic, src config.Source) {
+// ShowDiagnostics prints findings with their source lines, errors last.
+func ShowDiagnostics(w io.Writer, ds config.Diagnostics, src config.Source) {
 	ds = slices.Clone(ds)
-	slices.SortStableFunc(ds, func(a, b config.Diagnostic) int { return cmp.Compare(a.Severity, b.Severity) })
-	for line := range strings.Lines(config.Diagnostics(ds).Text(src)) {
+	ds.ErrorsLast()
+	for line := range strings.Lines(ds.Text(src)) {
 		if strings.HasPrefix(line, "  ") && !strings.HasPrefix(line, "  hint: ") {
 			console.Say(console.Verbatim(w), "%s", line) // the source line and its caret must stay aligned
 		} else {
