@@ -33,6 +33,7 @@ func TestRelease(t *testing.T) {
 	wg.Go(func() {
 		t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
 		t.Run("standalone", func(t *testing.T) { testStandalone(t, file("deb")) })
+		t.Run("files-anywhere", func(t *testing.T) { testFilesAnywhere(t, file("deb")) })
 	})
 	later := release(t, root, next, "-only", "deb,rpm")
 	upgrade := filepath.Join(later, "quorate_"+next+"_amd64.")

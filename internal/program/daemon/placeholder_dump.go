@@ -15,7 +15,7 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-// relayDump has the member write a dump file. Its unit keeps it out of /tmp, so the file is copied there.
+// relayDump has the member write a dump file. The member puts it into its run directory, so it is copied to /tmp.
 func (s *settings) relayDump(sig syscall.Signal, log *slog.Logger) {
 	name := map[syscall.Signal]string{syscall.SIGUSR1: "keepalived.data", syscall.SIGUSR2: "keepalived.stats",
 		supervisor.SignalStatsClear: "keepalived.stats", supervisor.SignalJSON: "keepalived.json"}[sig]

@@ -18,8 +18,8 @@ import (
 	"quorate/node/host/statedir"
 )
 
-// AllowScripts adds the commands of a host's own configuration to its script policy. keepalived runs them as root
-// says, so this applies only if nobody else could have written the files. It refuses what stays forbidden.
+// AllowScripts adds the commands and files of a host's own configuration to its script policy. keepalived uses them as
+// root says, so this applies only if nobody else could have written the files. It refuses what stays forbidden.
 func AllowScripts(c *cli.Session, f hostconf.File, root, stateDir, name, meanwhile string) error {
 	files := config.Files{hostconf.Main: f.Text}
 	cfg, _ := config.Parse(hostconf.Main, files, config.Options{ConfigID: name})
@@ -33,10 +33,8 @@ func AllowScripts(c *cli.Session, f hostconf.File, root, stateDir, name, meanwhi
 	}
 	var added []string
 	for untrusted == nil { // a command may need a line for its user first
-		lines := slices.DeleteFunc(judge.MissingRules(errands, statedir.Policy(stateDir)), func(line string) bool {
-			// Writing also needs a change to clusterd's sandbox, which the refusal explains.
-			return slices.Contains(added, line) || strings.HasPrefix(line, "write ")
-		})
+		lines := slices.DeleteFunc(judge.MissingRules(errands, statedir.Policy(stateDir)),
+			func(line string) bool { return slices.Contains(added, line) })
 		if len(lines) == 0 {
 			break
 		}
