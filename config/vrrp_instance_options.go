@@ -293,12 +293,25 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 	d.setVirtualInterface(s, v, false)
 }
 
+// defaultUnicastTTL is keepalived's: 255 for IPv4, and the kernel's usual hop limit for IPv6, on which a peer's max_ttl
+// may rely. A min_ttl above that hop limit would make the directors reject each other.
+func defaultUnicastTTL(peers []Peer) int {
+	const hopLimit = 64
+	if slices.ContainsFunc(peers, func(p Peer) bool { return p.Addr.Is4() || p.MinTTL.V > hopLimit }) {
+		return 255
+	}
+	return hopLimit
+}
+
 // finishRouter applies defaults to what routerRules read and judges what does not go together.
 func (d *decoder) finishRouter(i *Instance) {
 	g := &d.cfg.Global
 	inherit(&i.Strict, false, g.VRRPStrict)
 	inherit(&i.SkipCheckAdvAddr, false, g.SkipCheckAdvAddr)
 	inherit(&i.CheckUnicastSrc, false, g.CheckUnicastSrc)
+	if slices.ContainsFunc(i.UnicastPeers, func(p Peer) bool { return p.MinTTL.Set || p.MaxTTL.Set }) {
+		i.CheckUnicastSrc.V = true // as in keepalived
+	}
 	inherit(&i.V3ChecksumAsV2, false, g.V3ChecksumAsV2)
 	group := &SyncGroup{}
 	for _, s := range d.cfg.SyncGroups {
@@ -309,7 +322,7 @@ func (d *decoder) finishRouter(i *Instance) {
 	inherit(&i.NotifyPriority, false, group.NotifyPriority, g.NotifyPriority)
 	inherit(&i.OwnerIgnoreAdverts, false, g.OwnerIgnore)
 	if len(i.UnicastPeers) > 0 {
-		def(&i.UnicastTTL, 255)
+		def(&i.UnicastTTL, defaultUnicastTTL(i.UnicastPeers))
 	}
 	def(&i.Accept, !i.Strict.V || i.Priority.V == 255)
 

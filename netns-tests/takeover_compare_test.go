@@ -146,12 +146,16 @@ type comparison struct {
 	edited map[string]bool
 }
 
-func newComparison(t *testing.T, program []string, edits []settingEdit) *comparison {
+// newComparison starts the keepaliveds. Each host first runs the commands of setup, in which HOST is its number.
+func newComparison(t *testing.T, program []string, edits []settingEdit, setup ...string) *comparison {
 	c := &comparison{road: newRoad(t, []string{"d1", "d2"}), all: editedInstances(edits), edited: map[string]bool{}}
 	for _, h := range []string{"d1", "d2"} {
 		c.shellOn(h, "ip link add spare type veth peer name other; ip link set other up; ip link set spare up; "+
 			"ip address add 10.8.0.1/24 dev spare; ip link add dead type veth peer name other2; "+
 			"ip address add 192.168.2.1"+h[1:]+"/24 dev eth0; sysctl -qw net.ipv4.igmp_max_memberships=200")
+		for _, command := range setup {
+			c.shellOn(h, strings.ReplaceAll(command, "HOST", h[1:]))
+		}
 		c.write(h+".conf", c.text(h))
 		c.startKeepalived(h, program...)
 	}

@@ -21,6 +21,7 @@ func DifferingSetting(c *config.Instance, g *config.Global, source netip.Addr, p
 	sameSecret, hasSecret := advertauth.Compare(c, p)
 	isDestination := func(peer vrrp.Peer) bool { return peer.Addr == p.Dst }
 	hasChecksumForms := a.Version == 3 && p.Src.Is4() && len(a.Addrs) > 0
+	kernelChoosesTTL := p.Src.Is6() && !c.UnicastTTL.Set // in keepalived
 	switch {
 	case !ok, a.Version != own.Version:
 		return "version"
@@ -38,8 +39,8 @@ func DifferingSetting(c *config.Instance, g *config.Global, source netip.Addr, p
 		return "unicast_peer"
 	case !unicast && p.Dst != cmp.Or(own.McastDst, vrrp.Group(Is6(c))):
 		return "multicast group"
-	case unicast && (p.Src.Is4() || own.UnicastTTL != 0) && p.TTL != cmp.Or(own.UnicastTTL, vrrp.TTL):
-		return "unicast_ttl" // for IPv6, keepalived's default is the kernel's
+	case unicast && !kernelChoosesTTL && p.TTL != cmp.Or(own.UnicastTTL, vrrp.TTL):
+		return "unicast_ttl"
 	case (unicast || c.McastSrcIP.Set) && p.Src != source:
 		return "source address"
 	case hasChecksumForms && (a.Checksum == vrrp.ChecksumMessage) != own.ChecksumMessageOnly:

@@ -202,6 +202,9 @@ func (b *block) transport(r *router, global map[string]string) {
 	if r.settings[setPeers] = listed(peers); len(peers) > 0 {
 		r.settings[setCheckSource] = onOff(b.has("Check unicast src : yes"))
 		r.settings[setTTL] = cmp.Or(b.values["Unicast TTL"], strconv.Itoa(vrrp.TTL))
+		if r.ipv6 && !b.has("Unicast TTL") {
+			r.settings[setTTL] = defaultHopLimit
+		}
 		modes := map[string]string{"config": "on", "never": "never"}
 		r.settings[setOldChecksum] = cmp.Or(modes[b.values["Unicast checksum compatibility"]], "off")
 		return

@@ -47,8 +47,9 @@ const (
 )
 
 const (
-	none          = "none"
-	defaultSource = "that of the interface"
+	none            = "none"
+	defaultSource   = "that of the interface"
+	defaultHopLimit = "not set"
 )
 
 // router is a vrrp_instance as one daemon runs it.
@@ -218,6 +219,9 @@ func (r *router) setTransport(g *config.Global) {
 	}
 	r.settings[setCheckSource] = onOff(c.CheckUnicastSrc.V)
 	r.settings[setTTL] = strconv.Itoa(cmp.Or(c.UnicastTTL.V, vrrp.TTL))
+	if r.ipv6 && !c.UnicastTTL.Set {
+		r.settings[setTTL] = defaultHopLimit
+	}
 	if c.Version.V == 3 && !r.ipv6 {
 		r.settings[setOldChecksum] = cmp.Or(c.OldUnicastChecksum.V, "off")
 	}
