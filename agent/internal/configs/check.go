@@ -129,7 +129,14 @@ func (s *Service) checkHost(cfg *config.Config, ifs map[string][]netip.Prefix) (
 	// clusterd -t reports this one; repeating it on every push would be noise.
 	found = slices.DeleteFunc(found, func(d config.Diagnostic) bool { return d.Code == judge.CodeNoSecurity })
 	if judge.StopWorks(s.Self.Gens) {
-		found = slices.DeleteFunc(found, func(d config.Diagnostic) bool { return d.Code == stopscan.Code })
+		found = slices.DeleteFunc(found, stopscan.PackageCures)
+	}
+	if slices.ContainsFunc(found, needsKeepalived) && s.runsCheckThatNeedsKeepalived() {
+		for k, d := range found {
+			if needsKeepalived(d) { // it must not block other changes, or the way back to keepalived
+				found[k].Severity = config.Warning
+			}
+		}
 	}
 	if keys, err := s.Self.Gens.AdvertKeys(); cfg.SignsForCluster() && (err != nil || keys.Number == 0) {
 		found = append(found, noKeys(cfg))
@@ -138,6 +145,13 @@ func (s *Service) checkHost(cfg *config.Config, ifs map[string][]netip.Prefix) (
 		found = append(found, judge.Networks(cfg, ifs, judge.AnyDirector)...)
 	}
 	return append(found, s.checkOverrides(cfg)...)
+}
+
+func needsKeepalived(d config.Diagnostic) bool { return d.Code == stopscan.CodeNeeds }
+
+func (s *Service) runsCheckThatNeedsKeepalived() bool {
+	active, _, _ := generations.LoadActive(s.Self.Gens, config.Options{ConfigID: s.Self.Name()})()
+	return active != nil && slices.ContainsFunc(s.Workers.Lacking(active), needsKeepalived)
 }
 
 // noKeys is the error for a configuration that signs adverts before there are keys.

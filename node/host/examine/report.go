@@ -76,7 +76,7 @@ func lacking(cfg *config.Config, gens *generations.Dir, name string) (out []doct
 	// doctor may run outside the daemon, which may be called keepalived, or be the real one.
 	stopWorks := judge.StopWorks(gens) || gens == nil && len(dropin.List(dropin.RunRoot))+len(proc.Keepaliveds(0)) > 0
 	for _, d := range found {
-		if d.Severity == config.Info || d.Code == judge.CodeNoSecurity || d.Code == stopscan.Code && stopWorks ||
+		if d.Severity == config.Info || d.Code == judge.CodeNoSecurity || stopscan.PackageCures(d) && stopWorks ||
 			slices.ContainsFunc(out, func(f doctor.Finding) bool { return f.Found == d.Message }) {
 			continue
 		}

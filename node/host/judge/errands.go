@@ -15,6 +15,7 @@ import (
 	"quorate/node/host/conffile"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/netns"
+	"quorate/node/host/stopscan"
 	"quorate/node/host/supervisor"
 )
 
@@ -28,6 +29,7 @@ type Errands struct {
 	KeyFiles   []config.Value[string] // of auth_hmac
 	SSLUsed    bool                   // by an SSL_GET
 	Tracked    []*config.Script
+	Processes  []*config.TrackProcess `json:",omitempty"` // the tracked ones
 	// Digests asks for the answer of Digests instead of that of Lacking.
 	Digests bool `json:",omitempty"`
 	// Try asks instead for one run of each of these scripts. The answer is a list of node.TrackerStatus.
@@ -37,13 +39,13 @@ type Errands struct {
 // ErrandsOf gathers those of a configuration.
 func ErrandsOf(cfg *config.Config) Errands {
 	return Errands{cfg.Global, cfg.Programs(), cfg.TrackFiles, cfg.SSL, cfg.KeyFiles(), cfg.UsedSSL() != nil,
-		cfg.TrackedScripts(), false, nil}
+		cfg.TrackedScripts(), trackedProcesses(cfg), false, nil}
 }
 
 // Check refuses what no configuration has.
 func (e *Errands) Check() error {
 	if slices.ContainsFunc(e.Programs, func(p config.Program) bool { return len(p.Argv) == 0 }) ||
-		slices.Contains(e.TrackFiles, nil) ||
+		slices.Contains(e.TrackFiles, nil) || slices.Contains(e.Processes, nil) ||
 		slices.ContainsFunc(e.Try,
 			func(s *config.Script) bool { return s == nil || s.Check == nil && len(s.Command.Argv) == 0 }) ||
 		slices.ContainsFunc(e.Tracked, func(s *config.Script) bool { return s == nil || len(s.Command.Argv) == 0 }) {
@@ -64,6 +66,10 @@ func Lacking(e Errands, p *scriptpolicy.Policy, node string) config.Diagnostics 
 	e.KeyFiles = slices.DeleteFunc(slices.Clone(e.KeyFiles),
 		func(f config.Value[string]) bool { return at[f.Pos] })
 	found := slices.Concat(programs(e, node), stops(e, p), firstRefusals(forbidden), firewall(e, node), keys(e, node))
+	if !hasStandIn() {
+		e.Tracked = slices.DeleteFunc(slices.Clone(e.Tracked), func(s *config.Script) bool { return at[s.Command.Pos] })
+		found = append(found, stopscan.NeedKeepalived(e.Tracked, e.Programs, e.Processes, nil)...)
+	}
 	if e.SSL != nil && e.SSLUsed && !at[e.SSL.Certificate.Pos] && !at[e.SSL.Key.Pos] {
 		files := *e.SSL
 		files.CA = config.Value[string]{} // the policy may forbid it, and it causes no finding

@@ -23,6 +23,23 @@ func StopWorks(gens *generations.Dir) bool {
 	return dropin.Follows(stateDir) != "" || statedir.Unfinished(stateDir).WillFollow
 }
 
+// hasStandIn reports whether this host's keepalived is clusterd under that name, which stays after a takeover.
+func hasStandIn() bool { return dropin.IsLink(dropin.Program) || len(dropin.List(dropin.RunRoot)) > 0 }
+
+// trackedProcesses returns the vrrp_track_process blocks that an instance or a sync group tracks.
+func trackedProcesses(cfg *config.Config) []*config.TrackProcess {
+	var lines []config.Track
+	for _, i := range cfg.Instances {
+		lines = append(lines, i.TrackProcesses...)
+	}
+	for _, g := range cfg.SyncGroups {
+		lines = append(lines, g.TrackProcesses...)
+	}
+	return slices.DeleteFunc(slices.Clone(cfg.TrackProcesses), func(p *config.TrackProcess) bool {
+		return !slices.ContainsFunc(lines, func(l config.Track) bool { return l.Name == p.Name })
+	})
+}
+
 // Stops finds the scripts that stop keepalived. It leaves out those that the policy forbids: they never
 // run, and their contents are not for the pusher to know. p is nil without a cluster.
 func Stops(e Errands, p *scriptpolicy.Policy) []stopscan.Stop {

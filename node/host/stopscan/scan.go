@@ -1,6 +1,7 @@
 package stopscan
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -140,7 +141,7 @@ func isOtherLanguage(program string) bool {
 func (s *search) shell(text string, at func(line int) config.Pos, depth int) bool {
 	input := ""
 	for _, c := range commands(text) {
-		if !c.piped || len(input) > maxValue {
+		if c.after != "|" || len(input) > maxValue {
 			input = ""
 		}
 		words := s.expand(c.words)
@@ -186,12 +187,7 @@ func (s *search) file(name, interpreter string, depth int) bool {
 	s.seen[name] = true
 	text := readScript(s.locate(path.Clean(name)))
 	at := func(line int) config.Pos { return config.At(name, line, 0) }
-	if first, _, _ := strings.Cut(text, "\n"); interpreter == "" && strings.HasPrefix(first, "#!") {
-		if words := unwrap(strings.Fields(first[2:])); len(words) > 0 {
-			interpreter = path.Base(words[0])
-		}
-	}
-	if !isOtherLanguage(interpreter) {
+	if !isOtherLanguage(cmp.Or(interpreter, path.Base(shebang(text)[0]))) {
 		return s.shell(text, at, depth)
 	}
 	line := 0
@@ -204,6 +200,16 @@ func (s *search) file(name, interpreter string, depth int) bool {
 		}
 	}
 	return false
+}
+
+// shebang returns the command that runs a script file, which is never empty.
+func shebang(text string) []string {
+	first, _, _ := strings.Cut(text, "\n")
+	line, found := strings.CutPrefix(first, "#!")
+	if words := unwrap(strings.Fields(line)); found && len(words) > 0 {
+		return words
+	}
+	return []string{"sh"}
 }
 
 // runsCommand matches the calls with which Python, Perl and Ruby run a command.

@@ -4,12 +4,16 @@ import "strings"
 
 // command is a simple command of a shell script.
 type command struct {
-	words []string // without quotes; a command substitution stays in its word
-	line  int
-	piped bool // it reads the output of the previous command
+	words  []string // without quotes; a command substitution stays in its word
+	line   int
+	after  string // the operator that joins it to the previous command: |, && or ||
+	quoted bool   // some word had quotes
 }
 
-// lexer splits a shell script into simple commands. It knows no grammar, so keywords are ordinary words.
+// keywords become commands of their own, and so do parentheses and &.
+const keywords = "if then elif else fi while until do done ! { }"
+
+// lexer splits a shell script into simple commands.
 type lexer struct {
 	rest     string
 	line     int
@@ -40,7 +44,7 @@ func commands(text string) []command {
 		case quote != 0:
 			l.add(l.take(1))
 		case c == '"' || c == '\'':
-			quote = c
+			quote, l.now.quoted = c, true
 			l.add(l.take(1)[:0])
 		default:
 			l.unquoted(c)
@@ -63,19 +67,34 @@ func (l *lexer) unquoted(c byte) {
 		if n := strings.IndexAny(end, " \t\r\n'\";|&<>)"); n > 0 {
 			l.hereEnds = append(l.hereEnds, end[:n])
 		}
-	case c == '>' || c == '<':
+	case strings.HasPrefix(l.rest, "&>"):
 		l.endWord()
+		l.take(1)
+	case c == '>' || c == '<':
+		if !isOneOf(l.word.String(), "1 2") {
+			l.endWord()
+		}
 		l.add(l.take(1))
 	case c == ' ' || c == '\t' || c == '\r':
 		l.endWord()
 		l.take(1)
-	case strings.HasPrefix(l.rest, "||"):
+	case strings.HasPrefix(l.rest, "||"), strings.HasPrefix(l.rest, "&&"):
 		l.endCommand()
-		l.take(2)
-	case strings.IndexByte("\n;&|()", c) >= 0:
+		l.now.after = l.take(2)
+	case c == '|':
+		l.endCommand()
+		l.now.after = l.take(1)
+	case strings.HasPrefix(l.rest, "()"): // it follows the name of a function
+		l.endWord()
+		l.add(l.take(2))
+		l.endCommand()
+	case c == '(' || c == ')' || c == '&':
+		l.endCommand()
+		l.add(l.take(1))
+		l.endCommand()
+	case c == '\n' || c == ';':
 		l.endCommand()
 		l.take(1)
-		l.now.piped = l.now.piped || c == '|'
 		for c == '\n' && len(l.hereEnds) > 0 && l.rest != "" {
 			line, _, _ := strings.Cut(l.rest, "\n")
 			if l.take(len(line) + 1); strings.TrimSpace(line) == l.hereEnds[0] {
@@ -107,6 +126,9 @@ func (l *lexer) endWord() {
 	if l.inWord {
 		l.now.words, l.inWord = append(l.now.words, l.word.String()), false
 		l.word.Reset()
+	}
+	if len(l.now.words) == 1 && isOneOf(l.now.words[0], keywords) {
+		l.list, l.now = append(l.list, l.now), command{}
 	}
 }
 

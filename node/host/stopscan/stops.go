@@ -23,12 +23,11 @@ var (
 
 func isOneOf(word, list string) bool { return slices.Contains(strings.Fields(list), word) }
 
-// unwrap removes the keywords and programs, such as sudo, that run the rest of the words as a command.
+// unwrap removes the programs, such as sudo, that run the rest of the words as a command.
 func unwrap(words []string) []string {
 	for wrapped := false; len(words) > 0; words = words[1:] {
 		switch w := words[0]; {
-		case isOneOf(path.Base(w), "if then elif else do while until ! { sudo doas exec command env nohup setsid nice "+
-			"time timeout xargs busybox"):
+		case isOneOf(path.Base(w), "sudo doas exec command env nohup setsid nice time timeout xargs busybox"):
 			wrapped = true
 		case wrapped && isOneOf(w, "-u -g -I -s -k") && len(words) > 1:
 			words = words[1:]

@@ -6,7 +6,9 @@ import (
 
 	"quorate/api"
 	"quorate/config"
+	"quorate/node/host/judge"
 	"quorate/node/host/proc"
+	"quorate/node/host/stopscan"
 )
 
 // refuseDropped fails if keepalived and quorate would act on different lines of keepalived's file. No comparison
@@ -28,6 +30,18 @@ func refuseDropped(k proc.Keepalived, theirs *config.Config) error {
 				"and try again")
 	}
 	return nil
+}
+
+// refuseDependentChecks fails if a check of cfg cannot pass once k has ended. The two daemons agree until then, so
+// no comparison shows it. daemon is clusterd's command line. then is the rest of the remedy.
+func refuseDependentChecks(k proc.Keepalived, cfg *config.Config, daemon []string, then string) error {
+	e := judge.ErrandsOf(cfg)
+	found := stopscan.NeedKeepalived(e.Tracked, e.Programs, e.Processes, daemon)
+	if len(found) == 0 {
+		return nil
+	}
+	return api.Errorf(api.CodeInvalid, "keepalived (pid %d) keeps running: %s: %s", k.PID, found[0].Pos, found[0].Message).
+		WithHint("%s. %s", found[0].Hint, then)
 }
 
 // lacksScriptUser reports whether keepalived has no account for some script of a configuration.

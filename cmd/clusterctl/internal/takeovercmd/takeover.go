@@ -192,7 +192,7 @@ func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
 	defer cancel()
 	if note, ours := noteOf(k.PID); ours && own.Standalone == "" {
 		err = h.makePlaceholder(ctx, note)
-	} else {
+	} else if err = h.checkWithoutKeepalived(own); err == nil {
 		err = h.replace(ctx, theirs)
 	}
 	if err == nil {
@@ -202,6 +202,18 @@ func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
 		}
 	}
 	return result{"taken-over", k.PID}, err
+}
+
+// checkWithoutKeepalived refuses to end the last keepalived of a host if one of clusterd's checks depends on it.
+func (h *handover) checkWithoutKeepalived(own *api.NodeStatus) error {
+	if _, standsIn := noteOf(h.clusterd()); standsIn || len(proc.Keepaliveds(h.keepalived.PID)) > 0 {
+		return nil
+	}
+	cfg, err := h.ownConfig(own)
+	if err != nil {
+		return err
+	}
+	return refuseDependentChecks(h.keepalived, cfg, proc.Args(h.clusterd()), "Then repeat the command")
 }
 
 // awaitAgreement waits until clusterd does all that keepalived does, and returns clusterd's status.

@@ -20,7 +20,12 @@ import (
 // Verify checks that a keepalived answers, and runs the instances as its file has them. It returns the other
 // routers that the keepalived knows of: its unicast peers, and the owners that it hears.
 func Verify(ctx context.Context, k proc.Keepalived) (routers []netip.Addr, err error) {
-	if err := refuseDropped(k, beside.Config(k, config.Options{ShareChecks: true})); err != nil {
+	whole := beside.Config(k, config.Options{ShareChecks: true})
+	_, standsIn := noteOf(k.PID)
+	if err = refuseDropped(k, whole); err == nil && !standsIn {
+		err = refuseDependentChecks(k, whole, nil, "After an edit of "+k.File+", reload keepalived. Then try again")
+	}
+	if err != nil {
 		return nil, err
 	}
 	file := withKeys(beside.Config(k, config.Options{Outline: true}), k.Root())
@@ -36,7 +41,6 @@ func Verify(ctx context.Context, k proc.Keepalived) (routers []netip.Addr, err e
 	}
 	ctx, cancel := context.WithTimeout(ctx, agreementLimit(0, file))
 	defer cancel()
-	_, standsIn := noteOf(k.PID)
 	c := comparison{own: routersOf(file), ownName: "the file", global: &file.Global, skipWire: standsIn}
 	var pairs []pair
 	if c.theirs, err = h.running(ctx); err == nil {
