@@ -162,6 +162,13 @@ func (a *adoption) notReady(st *health.Status) string {
 	}) {
 		return "clusterd is not running as a cluster member yet"
 	}
+	outside := nonMembers(st, a.routers)
+	for _, n := range st.Nodes {
+		if len(outside) > 0 && n.Name != a.name && hasUnknownAddresses(n) {
+			return fmt.Sprintf("cannot tell whether the router %s is the member %s, which has not reported its addresses: "+
+				"start clusterd there, then repeat this command", outside[0], n.Name)
+		}
+	}
 	return ""
 }
 

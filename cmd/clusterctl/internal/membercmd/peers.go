@@ -27,12 +27,23 @@ func peerBlock(addrs []netip.Addr) (text string) {
 
 // peerEdits adds the routers that are no members as peers, and removes the peers that are this host.
 func peerEdits(now reloadcmd.Cluster, self string, routers []netip.Addr) []config.FileEdit {
+	return []config.FileEdit{{From: peerBlock(ownPeers(now, self))}, {To: peerBlock(nonMembers(now.Status, routers))}}
+}
+
+// nonMembers returns the routers whose addresses no member is known to have.
+func nonMembers(st *health.Status, routers []netip.Addr) []netip.Addr {
 	known := hostAddresses()
-	for _, n := range now.Status.Nodes {
+	for _, n := range st.Nodes {
 		known = append(known, addressesOf(n)...)
 	}
-	outside := slices.DeleteFunc(slices.Clone(routers), func(a netip.Addr) bool { return slices.Contains(known, a) })
-	return []config.FileEdit{{From: peerBlock(ownPeers(now, self))}, {To: peerBlock(outside)}}
+	return slices.DeleteFunc(slices.Clone(routers), func(a netip.Addr) bool { return slices.Contains(known, a) })
+}
+
+// hasUnknownAddresses reports whether a director may send adverts from addresses that it has not published to this
+// host yet. A new member can have quorum before that.
+func hasUnknownAddresses(n health.NodeLine) bool {
+	mayAdvertise := len(n.Instances) > 0 || n.State == "unreachable"
+	return !n.Witness && mayAdvertise && len(n.Sources) == 0
 }
 
 // ownPeers returns the peers that are addresses of this host.
