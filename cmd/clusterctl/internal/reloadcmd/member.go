@@ -237,6 +237,7 @@ type plan struct {
 	waits    bool
 	waitsFor []string
 	mismatch config.Diagnostics // why the edit waits
+	holdsUp  string             // a part of the waiting edit that the user expects to take effect at once
 	joint    bool               // it has the waiting edits of other directors
 }
 
@@ -282,7 +283,26 @@ func (m *member) plan(now Cluster) (p plan, err error) {
 			"directors would differ: %s", m.file.Path, firstError(p.mismatch))
 	}
 	p.next, p.waits, p.waitsFor = withWaiting(now.Active, all), true, hostconf.Lacking(now.Directors, all)
+	p.holdsUp = m.heldUp(now, mine)
 	return p, nil
+}
+
+// heldUp names a part of a waiting edit that needs no other director: a new priority, or all that was edited since
+// an earlier reload began to wait. It returns "" if there is none.
+func (m *member) heldUp(now Cluster, e config.FileEdit) string {
+	edited := cluster.Generation{Main: hostconf.Main, Files: config.Files{hostconf.Main: e.To}}
+	for _, c := range hostconf.Differences(edited, m.name, e.From) {
+		if c.Field == "priority" {
+			return "the new priority of " + c.Object
+		}
+	}
+	if m.record.Staged != "" {
+		later, found := now.Merged(config.FileEdit{Director: m.name, From: m.record.Staged, To: e.To})
+		if later.Files != nil && !found.HasErrors() {
+			return "the latest edit"
+		}
+	}
+	return ""
 }
 
 // applyToCluster pushes the edit. hasLocal says that an earlier reload has made a local change, which this ends.
@@ -314,6 +334,11 @@ func (m *member) applyToCluster(ctx context.Context, hasLocal bool) (res result,
 		return res, m.refused(api.AsError(err), runsHere)
 	}
 	switch m.settle(p.waits); {
+	case p.waits && p.holdsUp != "" && len(p.waitsFor) > 0:
+		return res, api.Errorf(api.CodeConflict, "%s is not in force: it waits with an edit of %s that all directors "+
+			"need: %s", p.holdsUp, m.file.Path, firstError(p.mismatch)).
+			WithHint("make that edit on %s too, and reload there. Or undo it here, and reload again to apply the rest",
+				strings.Join(p.waitsFor, ", "))
 	case p.waits && len(p.waitsFor) == 0:
 		return res, api.Errorf(api.CodeConflict, "the edit of %s is not in force, because the edits of the directors "+
 			"do not agree: %s", m.file.Path, firstError(p.mismatch)).

@@ -52,8 +52,9 @@ the package quorate-keepalived, "systemctl reload keepalived" runs this command.
 On a cluster member, the edit changes this director's part of the cluster's
 configuration, and is not rolled back. An edit that is valid only once all
 directors have it, such as a new password, waits for their reloads. Without
-cluster quorum, the edit becomes a local change. If a push has changed the same
-setting, nothing is applied and the exit code is 7.
+cluster quorum, the edit becomes a local change. The exit code is 7 if a new
+priority or a later edit has to wait too, or if a push has changed the same
+setting.
 
 A push, edit or rollback does not change the file. A reload lists such
 differences, and exits with 7 if the file has no new edit. To end them, use
