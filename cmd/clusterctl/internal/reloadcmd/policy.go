@@ -47,7 +47,7 @@ func AllowScripts(c *cli.Session, f hostconf.File, root, stateDir, name, meanwhi
 		console.Say(c.Err, "added to the script policy %s, for %s:\n", path, f.Path)
 	}
 	for _, line := range added {
-		console.Say(c.Err, "  %s\n", console.Clean(line))
+		console.Say(c.Err, "  %s\n", console.Clean(scriptpolicy.MaskLine(line)))
 	}
 	found := judge.Forbidden(errands, statedir.Policy(stateDir), name)
 	switch {
