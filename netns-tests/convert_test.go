@@ -200,3 +200,15 @@ func TestReloadBehindWaitingEdit(t *testing.T) {
 	r.expect(r.reloadFile("d2"), 0, "active")
 	r.shared("192.168.2.243/24", "@d1 garp_master_delay 6")
 }
+
+// Without systemd, leave cannot hide lvs_flush from the starting keepalived.
+func TestLeaveRefusesFlush(t *testing.T) {
+	t.Parallel()
+	r := newRoad(t, []string{"d1"}, "script_user root", "script_user root\n lvs_flush")
+	r.elect(nil, "d1")
+	r.convert("d1", "")
+	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 7, "would obey lvs_flush", "Delete that line")
+	r.edit("d1", " lvs_flush\n", "")
+	r.expect(r.reloadFile("d1"), 0, "active")
+	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 7, "no systemd: start keepalived")
+}

@@ -227,6 +227,10 @@ func (b *HandBack) startKeepalived(ctx context.Context) (err error) {
 		}
 		return b.enable(ctx)
 	}
+	if !hasSystemd() && b.cfg.Global.LVSFlush.V && b.clusterd != 0 && !b.force {
+		return errors.New("this host has no systemd, so keepalived would obey lvs_flush at its start, and empty the " +
+			"IPVS table. Delete that line, or add --force")
+	}
 	if !hasSystemd() {
 		b.written = false // the user needs the file
 		return fmt.Errorf("this host has no systemd: start keepalived with %s, then repeat the command", b.Path)
