@@ -11,8 +11,8 @@ import (
 	"quorate/vrrp"
 )
 
-// Advert checks S4 for an outgoing advert (RFC 9568 5.1, 6.4). It has TTL 255, goes to the VRRP
-// group unless it is unicast, comes from an address of the interface that is not a VIP, and is sent
+// Advert checks S4 for an outgoing advert (RFC 9568 5.1, 6.4). It goes to the VRRP group with
+// TTL 255 unless it is unicast, comes from an address of the interface that is not a VIP, and is sent
 // by a MASTER unless its priority is 0. The payload of p starts at the VRRP header. unblocked marks
 // the first advert to pass the packet filter again, which is what makes its sender MASTER.
 func (j *Checker) Advert(h *Host, iface string, p vrrp.Packet, unblocked bool) {
@@ -21,7 +21,7 @@ func (j *Checker) Advert(h *Host, iface string, p vrrp.Packet, unblocked bool) {
 	switch {
 	case len(p.Payload) < 8:
 		wrong = fmt.Sprintf("of only %d bytes", len(p.Payload))
-	case p.TTL != vrrp.TTL:
+	case p.Dst.IsMulticast() && p.TTL != vrrp.TTL:
 		wrong = fmt.Sprintf("with TTL %d", p.TTL)
 	case p.Dst.IsMulticast() && p.Dst != vrrp.Group(p.Dst.Is6()):
 		wrong = fmt.Sprintf("to %v", p.Dst)
