@@ -34,6 +34,7 @@ type Services struct {
 	hashOrder hashOrder
 	tuning    tuning
 	expiry    expiry
+	sticky    stickyClients
 	connSync  connSync
 	tracking  tracking
 	routing   routing
@@ -65,6 +66,7 @@ func NewServices() *Services {
 	s.routing.out = out
 	s.pools = pools{out: out, notifier: notifier{out: out}, doubts: doubts{out: out, readTableBy: s.table.ReadBy}}
 	s.checks = checks{out: out, pools: &s.pools, peers: peers{unreadable: map[string]bool{}}}
+	s.sticky.readTableBy = s.table.ReadBy
 	s.expiry.removed = map[connsync.Destination]bool{}
 	s.lowered = lowered{out: out, readTableBy: s.table.ReadBy, limits: map[ipvs.Key][]limit{}}
 	s.overrides = overrides{out: out, pools: &s.pools, lowered: &s.lowered, readTableBy: s.table.ReadBy}
@@ -119,6 +121,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.lowered.read(ev.Table)
 		s.hashOrder.mark(s.services) // the model does not record the order of destinations
 		s.readDoubts(ev)
+		s.sticky.read(now, s.services, ev.Table)
 		s.overrides.finishDrains(ev.Table, &s.connSync)
 	case event.TableCounted:
 		s.table.Counted(now, ev)
@@ -152,7 +155,6 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 func (s *Services) settle(now time.Duration) {
 	s.checks.tick()
 	s.pools.tick()
-	s.refreshDoubted()
 	s.table.Tick(now, len(s.pools.changed) > 0)
 	s.checks.publish()
 	s.routing.update(s.table, &s.checks.peers)
@@ -180,13 +182,6 @@ func (s *Services) readDoubts(ev event.TableRead) {
 	}
 }
 
-// refreshDoubted pauses or resumes the checks whose server's doubt has begun or ended; see leftToPeers.
-func (s *Services) refreshDoubted() {
-	changed := slices.Compact(s.pools.doubts.changed)
-	s.pools.doubts.changed = nil
-	s.checks.refresh(changed...)
-}
-
 // endStall lets the kernel reset the connections of removed servers if none is in doubt. It waits until the table has
 // all changes, because a server that returns must be in it first.
 func (s *Services) endStall() {
@@ -194,10 +189,8 @@ func (s *Services) endStall() {
 		return
 	}
 	s.pools.doubts.expire()
-	stalled := s.expiry.stalls
-	if s.expiry.decide(len(s.pools.doubts.services) > 0); s.expiry.stalls != stalled {
-		s.tune()
-	}
+	s.expiry.decide(len(s.pools.doubts.services) > 0)
+	s.tune()
 	s.expiry.flush(&s.out, s.connSync.enabled())
 }
 
@@ -209,7 +202,7 @@ func (s *Services) isPlanned() bool {
 }
 
 func (s *Services) tune() {
-	s.tuning.apply(&s.out, s.global, s.expiry.stalls, s.connSync.enabled(), s.routing.balances())
+	s.tuning.update(&s.out, s.global, s.expiry.stalls, s.sticky.move, s.connSync.enabled(), s.routing.balances())
 }
 
 // Ready returns what to do now, in order, and forgets it.
@@ -268,6 +261,7 @@ func (s *Services) plan() {
 	}
 	s.pools.clearChanged()
 	s.hashOrder.mark(list)
+	s.sticky.plan(s.out.now, want)
 	if len(s.services) > 0 {
 		s.expiry.decide(s.expiry.stalls || len(s.pools.doubts.services) > 0)
 		s.tune()

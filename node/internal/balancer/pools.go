@@ -28,7 +28,6 @@ func (p *pools) remove(d *diff) {
 	p.changed = slices.DeleteFunc(p.changed, d.removes)
 	p.timed = slices.DeleteFunc(p.timed, d.removes)
 	p.doubts.services = slices.DeleteFunc(p.doubts.services, d.removes)
-	p.doubts.changed = slices.DeleteFunc(p.doubts.changed, d.removes)
 }
 
 // configurePool passes the servers and their checks' verdicts to the pool. oldIndex is as in addition,

@@ -9,6 +9,7 @@ import (
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node/internal/event"
+	"quorate/node/internal/vserver"
 )
 
 // configure applies a configuration. A service whose block is the same *config.VirtualServer as before
@@ -220,9 +221,17 @@ func (a *addition) inheritServers() {
 			old := &a.old.servers[at]
 			a.oldIndex[k] = at
 			r.override, r.drained, r.changedAt, r.reclaimed = old.override, old.drained, old.changedAt, old.reclaimed
-			r.unsure, r.inTable, r.inDoubt, r.doubtEnds = old.unsure, old.inTable, old.inDoubt, old.doubtEnds
+			r.unsure, r.doubt = old.unsure, old.doubt
 			r.hasFailed, r.took, r.checkedAt, r.misses = old.hasFailed, old.took, old.checkedAt, old.misses
 		}
+	}
+}
+
+// inheritSorry carries the doubt about the sorry server over a reload that keeps that server.
+func (v *service) inheritSorry(old *service) {
+	if v.cfg.SorryServer != nil && old.cfg.SorryServer != nil &&
+		vserver.SorryDestination(v.cfg).AddrPort() == vserver.SorryDestination(old.cfg).AddrPort() {
+		v.sorry = old.sorry
 	}
 }
 
@@ -231,6 +240,7 @@ func (a *addition) inheritServers() {
 func (s *Services) adopt(a *addition, starts []pendingStart) []pendingStart {
 	if a.old != nil {
 		a.inheritServers()
+		a.inheritSorry(a.old)
 	}
 	s.byName[a.name] = a.service
 	a.suspended = s.vips.suspends(a.service)

@@ -24,6 +24,7 @@ type service struct {
 	frontends []ipvs.Service // more than one with a virtual_server_group
 	pool      *checker.Pool
 	servers   []server
+	sorry     doubt
 	checks    []check       // of all servers
 	steppedAt time.Duration // the pool's last step
 	index     int32         // in the file
@@ -46,6 +47,7 @@ type service struct {
 
 // server is one real_server of a service.
 type server struct {
+	doubt
 	cfg       *config.RealServer
 	checks    []check            // a part of service.checks
 	detail    string             // explains its state
@@ -58,13 +60,17 @@ type server struct {
 	checkedAt time.Duration      // when it ended
 	misses    uint32             // failed probes
 	addedIn   int32              // as service.addedIn
-	doubtEnds time.Duration      // see inDoubt
 	port      uint16             // in the IPVS table
 	drained   bool               // its drain has ended and it has left the table
 	unsure    bool               // it starts as down, but keepalived may have notified that it is up
-	inTable   bool               // as of the last doubts.update
-	inDoubt   bool               // see doubt.go
 	hasFailed bool               // since its checks last changed
+}
+
+// doubt is the state of one real or sorry server; see doubt.go.
+type doubt struct {
+	inTable   bool // as of the last doubts.update
+	inDoubt   bool
+	doubtEnds time.Duration
 }
 
 // check is one health check. There may be tens of thousands, so it is kept small.
@@ -81,7 +87,6 @@ type check struct {
 	editedIn    int32        // the generation that changed it, until it succeeds; else 0
 	started     bool
 	passed      bool // the last probe succeeded
-	rejected    bool // the server refused the last probe, or answered wrongly
 	paused      bool
 	silent      bool // the last probe got no reply, which says nothing about the server
 	startedDown bool // it had failed with its previous parameters, or in the previous worker
