@@ -33,8 +33,8 @@
 // # Hashing schedulers
 //
 // With sh, mh and dh, the destination that a client gets also depends on the order in which the
-// destinations were added. [Reorder] restores a given order, and [BalanceMH] chooses weights that fit
-// the lookup table of mh.
+// destinations were added. [Plan] adds them in the given order, and [Reorder] restores that order.
+// [BalanceMH] chooses weights that fit the lookup table of mh.
 //
 // # Backends
 //

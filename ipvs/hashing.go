@@ -12,6 +12,37 @@ func (s Service) Hashes() bool {
 	return s.Scheduler == "sh" || s.Scheduler == "mh" || s.Scheduler == "dh"
 }
 
+// addInOrder puts the additions to each hashing service into the order of desired, which is keepalived's.
+func addInOrder(ops []Op, desired Table) {
+	places := map[Key][]int{} // of the additions in ops
+	for _, e := range desired {
+		if e.Service.Hashes() {
+			places[e.Service.Key.normal()] = nil
+		}
+	}
+	type id struct {
+		service Key
+		server  netip.AddrPort
+	}
+	additions := map[id]Op{}
+	for i, op := range ops {
+		key := op.Service.Key
+		if list, hashes := places[key]; hashes && op.Kind == AddDestination {
+			places[key], additions[id{key, op.Destination.AddrPort()}] = append(list, i), op
+		}
+	}
+	for _, e := range desired {
+		key := e.Service.Key.normal()
+		for _, d := range e.Destinations {
+			at := id{key, forService(d, e.Service).AddrPort()}
+			if op, added := additions[at]; added {
+				delete(additions, at)
+				ops[places[key][0]], places[key] = op, places[key][1:]
+			}
+		}
+	}
+}
+
 // Reorder returns the fewest MoveDestination operations that make the hashing services in actual
 // look as if their destinations had been added in the order of desired. Actual must come from
 // [Backend.Entries], which keeps the kernel's order. Reorder adds, removes and edits nothing.

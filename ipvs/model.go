@@ -129,6 +129,7 @@ func (m Model) Plan(desired Table, managed []Key) []Op {
 		take(k.normal())
 	}
 	ops := plan(want, have, managed)
+	addInOrder(ops, desired)
 	for _, o := range ops {
 		if o.Kind == DeleteService {
 			delete(m.services, o.Service.Key)

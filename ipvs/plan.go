@@ -18,7 +18,9 @@ import "slices"
 // service, since direct routing and tunnels deliver packets unchanged. If desired names a service
 // or destination twice, the first counts; Validate reports that.
 func Plan(desired, actual Table, managed []Key) []Op {
-	return plan(index(desired, true), index(actual, false), managed)
+	ops := plan(index(desired, true), index(actual, false), managed)
+	addInOrder(ops, desired)
+	return ops
 }
 
 func plan(want, have indexed, managed []Key) []Op {

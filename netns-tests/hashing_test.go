@@ -198,9 +198,8 @@ func (l *hashLab) keepBusy(host, except string) (stop func() (total, broken int)
 	}
 }
 
-// With sh and mh, the server that a client gets depends on the file and on current health only. A
-// director on which a server has failed and changed its weight agrees with one that has just started,
-// and with keepalived. Connections to the other servers survive.
+// With sh and mh, a client gets the same server as under keepalived, also after a server has failed and returned.
+// Until that return, a director agrees with one that has just started. Connections to the other servers survive.
 func TestHashSchedulers(t *testing.T) {
 	if !inGuest(t) {
 		return
@@ -235,7 +234,6 @@ func TestHashSchedulers(t *testing.T) {
 	keepalived, _ := testenv.Find("keepalived")
 	l.start("d3", keepalived, "-n", "-l", "-C", "-f", conf, "-p", down+".pid", "-c", weight+".pid")
 	l.agree("at the start", "d1", "d3")
-	l.end("d3", "keepalived", termSignal)
 	stop := l.keepBusy("d1", third)
 
 	set("weight", "-1", portMH, "99")
@@ -256,8 +254,7 @@ func TestHashSchedulers(t *testing.T) {
 
 	l.write("weight", "0\n")
 	set("down", "0", portMH, "100")
-	restart("d2")
-	l.agree("after it has returned", "d1", "d2")
+	l.agree("after it has returned", "d1", "d3")
 
 	if total, broken := stop(); total < 15 || broken > 0 {
 		t.Errorf("%d of %d connections to the other servers broke", broken, total)

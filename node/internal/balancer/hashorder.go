@@ -1,6 +1,8 @@
 package balancer
 
 import (
+	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/ipvs"
@@ -11,17 +13,24 @@ import (
 // server would otherwise move all the others.
 const reorderInterval = time.Second
 
-// hashOrder schedules OrderDestinations. A real server that returns is added last, so without it
-// the lookup table of sh, mh and dh would depend on which servers have failed in the past.
+// hashOrder schedules OrderDestinations for active-active services. A real server that returns is added last, so the
+// lookup table of sh, mh and dh depends on past failures. That matters only if several directors serve a VIP at once:
+// a connection that is not synced yet must hash alike on all. Elsewhere it is not worth the packets that a move drops.
 type hashOrder struct {
+	active  []netip.Addr  // the active-active VIPs
 	pending bool          // some service has unordered set
 	next    time.Duration // earliest time of the next OrderDestinations
 }
 
-// mark schedules the hashing services among the given ones for reordering.
+// covers reports whether a service must be ordered. A firewall mark may match any VIP.
+func (h *hashOrder) covers(f ipvs.Service) bool {
+	return len(h.active) > 0 && f.Hashes() && (f.FWMark != 0 || slices.Contains(h.active, f.Addr))
+}
+
+// mark schedules those of the services that must be ordered.
 func (h *hashOrder) mark(services []*service) {
 	for _, v := range services {
-		if len(v.frontends) > 0 && v.frontends[0].Hashes() && !v.left {
+		if !v.left && slices.ContainsFunc(v.frontends, h.covers) {
 			v.unordered, h.pending = true, true
 		}
 	}
@@ -39,7 +48,7 @@ func (h *hashOrder) reorder(out *outbox, services []*service, vips *localVIPs) {
 			table = v.appendEntries(table, out.now, vips)
 		}
 	}
-	*h = hashOrder{next: out.now + reorderInterval}
+	h.pending, h.next = false, out.now+reorderInterval
 	if len(table) > 0 {
 		out.Emit(event.OrderDestinations{Table: table})
 	}

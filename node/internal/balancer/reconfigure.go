@@ -60,6 +60,7 @@ func (s *Services) configure(ev event.Configure) {
 	s.expiry.setting = cfg.Global.LVSExpireNoDest
 	s.connSync.configure(cfg)
 	s.survey.configure(cfg)
+	s.hashOrder.active = cfg.Cluster.ActiveVIPs()
 	s.checks.watchTrackers(cfg, s.services)
 	s.vips.watch(&s.out, s.services, s.routing.machine.Watched())
 	s.pools.uplinks.watch(&s.out, s.services)

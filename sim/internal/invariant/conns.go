@@ -241,8 +241,11 @@ func (j *Checker) sampleDirector(h *Host) {
 func (j *Checker) compareMH(h *Host) {
 	table, _ := h.IPVSTable()
 	for _, e := range table {
+		key := e.Service.Key
+		if !slices.Contains(h.Config().Cluster.ActiveVIPs(), key.Addr) {
+			continue
+		}
 		for _, o := range j.hosts {
-			key := e.Service.Key
 			other, _ := o.IPVSTable()
 			if oe, ok := other.Get(key); ok && h.Generation() == o.Generation() && h.pool(e).hashesLike(o.pool(oe)) &&
 				!slices.Equal(h.MHServers(key), o.MHServers(key)) {
