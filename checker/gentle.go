@@ -22,7 +22,7 @@ func (p *Pool) left(now time.Duration, m *member) {
 		}
 		m.flaps++
 	}
-	m.failed, m.fell, m.held, m.rising = now, true, 0, false
+	m.failed, m.fell, m.held, m.rising, m.untried = now, !m.untried, 0, false, false
 }
 
 // returned: the first return is at once. Each further one within ten times Damping waits for
@@ -96,7 +96,7 @@ func (p *Pool) keep() {
 		m, s := &p.servers[k], p.cfg.Servers[k]
 		m.kept = false
 		switch {
-		case s.Backup || s.Order.Mode != Ready:
+		case s.Backup || s.Order.Mode != Ready || m.untried:
 		case m.up:
 			in++
 		case m.fell: // one that was never up is not known to be any good

@@ -30,6 +30,9 @@ type ServerConfig struct {
 	Backup  bool      // gets clients only while the others are below the quorum
 	Checks  []Opinion // what each of its checks says now; without a check it is always up
 	Order   Order
+	// Untried is for a new server that counts as up, but gets no clients until Passed. It is ignored if the
+	// service would lose its quorum meanwhile.
+	Untried bool
 }
 
 // Opinion is what a check says of its real server.
@@ -54,7 +57,7 @@ const (
 	Maint      // out of the table
 )
 
-// PoolEvent is an input of Pool.Step: Configure, Finding, Ordered or Tick.
+// PoolEvent is an input of Pool.Step: Configure, Finding, Passed, Ordered or Tick.
 type PoolEvent interface{ poolEvent() }
 
 // Configure begins, or changes the configuration. The quorum stays as it was if the new servers
@@ -70,6 +73,9 @@ type Finding struct {
 	Opinion
 }
 
+// Passed says that all checks of an untried server have passed.
+type Passed struct{ Server int }
+
 // Ordered is what an operator says of a server from now on.
 type Ordered struct {
 	Server int
@@ -78,6 +84,7 @@ type Ordered struct {
 
 func (Configure) poolEvent() {}
 func (Finding) poolEvent()   {}
+func (Passed) poolEvent()    {}
 func (Ordered) poolEvent()   {}
 func (Tick) poolEvent()      {}
 
@@ -139,15 +146,16 @@ type Pool struct {
 
 // member is one server of the pool.
 type member struct {
-	up     bool          // no check of it is down
-	weight int           // what the configuration, the checks and the operator make of it
-	failed time.Duration // when it went down last
-	back   time.Duration // when it came back; its weight rises from then on
-	held   time.Duration // it is back then: it has failed again and again
-	flaps  int
-	rising bool
-	fell   bool // it has been up before
-	kept   bool // it is down and keeps its clients
+	up      bool          // no check of it is down
+	weight  int           // what the configuration, the checks and the operator make of it
+	failed  time.Duration // when it went down last
+	back    time.Duration // when it came back; its weight rises from then on
+	held    time.Duration // it is back then: it has failed again and again
+	flaps   int
+	untried bool // see ServerConfig.Untried
+	rising  bool
+	fell    bool // it has been up before
+	kept    bool // it is down and keeps its clients
 }
 
 // NewPool returns a pool without servers, which waits for its Configure.
@@ -164,6 +172,8 @@ func (p *Pool) Step(now time.Duration, ev PoolEvent) {
 		}
 		p.cfg.Servers[ev.Server].Checks[ev.Check] = ev.Opinion
 		p.judge(now, ev.Server)
+	case Passed:
+		p.servers[ev.Server].untried = false
 	case Ordered:
 		if ev.Server >= len(p.servers) {
 			return
@@ -187,11 +197,17 @@ func (p *Pool) configure(ev Configure) {
 			p.servers[k] = old[ev.Was[k]]
 		}
 		p.servers[k].up, p.servers[k].weight = s.judge()
+		p.servers[k].untried = p.servers[k].up && (p.servers[k].untried || s.Untried)
 		total += s.Weight
 	}
 	// More than all servers together have can never be reached (keepalived lowers it as well).
 	p.cfg.Quorum = max(1, min(p.cfg.Quorum, total))
 	p.cfg.Hysteresis = max(0, min(p.cfg.Hysteresis, p.cfg.Quorum-1))
+	if p.held && !p.enough(true, p.live(!p.primary), true) {
+		for k := range p.servers {
+			p.servers[k].untried = false
+		}
+	}
 	if !p.begun {
 		p.begun = true
 		need := p.cfg.Quorum
@@ -234,10 +250,12 @@ func (p *Pool) judge(now time.Duration, k int) {
 	p.actions = append(p.actions, ServerChanged{Server: k, Up: m.up, Held: held})
 }
 
+func (m member) serves() bool { return m.up && m.held == 0 && !m.untried }
+
 // live is the weight of the servers that may get clients and are up.
 func (p *Pool) live(backups bool) (sum int) {
 	for k, m := range p.servers {
-		if s := p.cfg.Servers[k]; m.up && m.held == 0 && s.Order.Mode == Ready && (backups || !s.Backup) {
+		if s := p.cfg.Servers[k]; m.serves() && s.Order.Mode == Ready && (backups || !s.Backup) {
 			sum += m.weight
 		}
 	}
@@ -268,7 +286,7 @@ func (p *Pool) enough(was bool, live int, backups bool) bool {
 		return true
 	}
 	for k, m := range p.servers {
-		if !m.up && (backups || !p.cfg.Servers[k].Backup) {
+		if (!m.up || m.untried) && (backups || !p.cfg.Servers[k].Backup) {
 			return false
 		}
 	}
@@ -285,6 +303,9 @@ func (p *Pool) Ready() []PoolAction {
 // Up reports whether no check of the server is down.
 func (p *Pool) Up(server int) bool { return p.servers[server].up }
 
+// Untried reports whether the server waits for Passed.
+func (p *Pool) Untried(server int) bool { return p.servers[server].untried }
+
 // Held reports whether the service has its quorum.
 func (p *Pool) Held() bool { return p.held }
 
@@ -300,7 +321,7 @@ func (p *Pool) Line(now time.Duration, server int) Line {
 		return Line{}
 	case s.Order.Mode == Drain && m.up:
 		return Line{In: true}
-	case p.cfg.Sorry && !p.held, s.Backup && p.primary, !m.up && !m.kept, m.held > 0:
+	case p.cfg.Sorry && !p.held, s.Backup && p.primary, !m.up && !m.kept, m.held > 0, m.untried:
 		return Line{In: s.Inhibit}
 	}
 	return Line{In: true, Weight: p.risen(now, m)}

@@ -72,6 +72,21 @@ func (p *pools) setVerdict(c *check, up bool) {
 	p.settle(c.service, strings.ReplaceAll(c.cfg.Kind, "_", " ")+outcome)
 }
 
+// admit lets a server that was added to a running service have clients, once all its checks have passed.
+func (p *pools) admit(c *check) {
+	v, k := c.service, int(c.serverIndex)
+	if !v.pool.Untried(k) {
+		return
+	}
+	for _, c := range each(c.server().checks) {
+		if !c.hasPassed() {
+			return
+		}
+	}
+	v.pool.Step(p.out.now, checker.Passed{Server: k})
+	p.settle(v, "")
+}
+
 func (p *pools) tick() {
 	for _, v := range slices.Clone(p.timed) {
 		if t, ok := v.pool.Deadline(v.steppedAt); ok && t <= p.out.now {

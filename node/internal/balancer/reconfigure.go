@@ -280,6 +280,7 @@ func (s *Services) adopt(a *addition, starts []pendingStart) []pendingStart {
 				continue
 			}
 			start := s.checks.prepare(c, was, up)
+			start.awaited = a.old != nil && old == nil
 			if joins && c.setsWeight() {
 				start.initial.Weight, theirs.Weight = theirs.Weight, checker.Weight{} // several would add up
 			}
@@ -318,5 +319,6 @@ func (s *Services) recoveredUp(v *service, r *server) bool {
 type pendingStart struct {
 	*check
 	initial checker.Opinion // checker.Config.Before
+	awaited bool            // its server gets no clients until it has passed
 	doubted bool            // the last probe of the check that it replaces did not succeed
 }
