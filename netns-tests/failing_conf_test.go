@@ -35,6 +35,8 @@ type failingService struct {
 	check     string
 }
 
+const persistent = "persistence_timeout 300\n"
+
 // failingServices has each kind of check and each scheduler at least once. The rest is drawn.
 func failingServices(r *rand.Rand) []failingService {
 	schedulers := []string{"rr", "wrr", "lc", "wlc", "sh", "mh", "dh"}
@@ -44,8 +46,11 @@ func failingServices(r *rand.Rand) []failingService {
 		sorry := []string{"", "rs4", "rs1"}[k%3]
 		s := failingService{port: uint16(1000 + k), protocol: lab.Protocol(pick("tcp", "tcp", "udp")),
 			scheduler: schedulers[k%len(schedulers)], marked: r.IntN(3) == 0, check: failingChecks[at%len(failingChecks)],
-			settings: pick("", "", "persistence_timeout 300\n") + pick("", "quorum 4\n", "quorum 6\n") +
+			settings: pick("", "", persistent) + pick("", "quorum 4\n", "quorum 6\n") +
 				pick("", "", "", "inhibit_on_failure\n")}
+		if k%6 == 0 && !strings.Contains(s.settings, persistent) { // these have no sorry server to take their clients
+			s.settings += persistent
+		}
 		if sorry != "" {
 			s.settings += fmt.Sprintf("sorry_server %s %d\n", addresses[sorry], s.port)
 		}
@@ -62,7 +67,7 @@ func (s failingService) name(vip netip.Addr) string {
 	return fmt.Sprintf("%s %v:%d", strings.ToUpper(string(s.protocol)), vip, s.port)
 }
 
-func failingConf(services []failingService, vip netip.Addr, dir string) string {
+func failingConf(services []failingService, vip netip.Addr, dir string, weights map[string]int) string {
 	text := "global_defs {\nscript_user root\n}\n"
 	for _, server := range failingServers {
 		text += fmt.Sprintf("track_file %s {\nfile %s/%[1]s.number\n}\n", server, dir)
@@ -74,8 +79,8 @@ func failingConf(services []failingService, vip netip.Addr, dir string) string {
 		}
 		text += fmt.Sprintf("virtual_server %s {\nprotocol %s\nlb_algo %s\nlb_kind DR\ndelay_loop 2\nconnect_timeout 2\n"+
 			"retry 1\ndelay_before_retry 1\n%s", head, strings.ToUpper(string(s.protocol)), s.scheduler, s.settings)
-		for k, server := range failingServers {
-			text += fmt.Sprintf("real_server %s %d {\nweight %d\n%s\n}\n", addresses[server], s.port, k+1,
+		for _, server := range failingServers {
+			text += fmt.Sprintf("real_server %s %d {\nweight %d\n%s\n}\n", addresses[server], s.port, weights[server],
 				strings.NewReplacer("SERVER", server, "DIR", dir).Replace(s.check))
 		}
 		text += "}\n"

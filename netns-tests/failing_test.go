@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -31,10 +32,14 @@ type failingSite struct {
 	*world
 	services []failingService
 	vips     map[string]netip.Addr // by director
+	weights  map[string]int        // in the files
+	states   sync.Map              // by server; see set
+	round    *failingRound
 }
 
-// After every failure and return of a real server, clusterd's table has keepalived's servers and weights, no removed
-// server gets a packet, and hashing services are in the order of the file.
+// After every failure, return and new weight of a real server, clusterd's table has keepalived's servers and weights, and
+// no removed server gets a packet. No more connections break than under keepalived, and no more sticky clients leave a
+// working server.
 func TestFailingServersLikeKeepalived(t *testing.T) {
 	if !inGuest(t) {
 		return
@@ -42,22 +47,65 @@ func TestFailingServersLikeKeepalived(t *testing.T) {
 	testenv.Need(t, "iptables")
 	r := rand.New(rand.NewPCG(testenv.SoakSeeds(1), 0))
 	s := newFailingSite(t, failingServices(r))
-	s.compare("the start")
-	steps := []string{"rs2 script", "rs3 vanishes", "rs2 works", "rs1 refuses", "rs3 works", "rs1 works"}
-	for range testenv.SoakSize(0, 60) {
-		steps = append(steps, failingServers[r.IntN(3)]+" "+[]string{"script", "vanishes", "refuses", "works", "works"}[r.IntN(5)])
+	s.play("rs3 ipvsadm 0", "rs2 503", "rs2 works", "rs3 ipvsadm 3", "rs2 weight 0", "rs1 script", "rs1 works", "rs2 weight 2",
+		"rs2 script", "rs3 vanishes", "rs2 works", "rs1 refuses", "rs3 works", "rs1 works")
+	states := []string{"script", "vanishes", "refuses", "503", "works", "works"}
+	for range testenv.SoakSize(0, 8) {
+		k, how := r.IntN(3), []string{"weight", "ipvsadm"}[r.IntN(2)]
+		steps := []string{fmt.Sprintf("%s %s 0", failingServers[k], how)}
+		for range 5 {
+			steps = append(steps, failingServers[r.IntN(3)]+" "+states[r.IntN(len(states))])
+		}
+		s.play(append(steps, "rs1 works", "rs2 works", "rs3 works", fmt.Sprintf("%s %s %d", failingServers[k], how, k+1))...)
 	}
+}
+
+// play runs a round. It must be shorter than the four minutes for which connections may stall.
+func (s *failingSite) play(steps ...string) {
+	ctx, stop := context.WithCancel(s.ctx)
+	defer stop()
+	s.round = &failingRound{ctx: ctx, ending: make(chan struct{}), sticky: map[serviceClient]string{}, moved: s.perService()}
+	s.compare("the start")
 	for _, step := range steps {
-		server, state, _ := strings.Cut(step, " ")
-		s.set(server, state)
-		time.Sleep(7 * time.Second) // an interval, and two probes that time out
+		switch f := strings.Fields(step); f[1] {
+		case "weight":
+			s.weights[f[0]], _ = strconv.Atoi(f[2])
+			s.writeFiles()
+			s.reload("d1")
+			s.sh("k1", "kill -HUP $(cat "+filepath.Join(s.dir, "k1.pid")+")")
+			time.Sleep(2 * time.Second)
+		case "ipvsadm":
+			for director := range s.vips {
+				s.sh(director, fmt.Sprintf(`ipvsadm -Sn | sed -n '/ -r %s:/{s/^-a/-e/; s/-w [0-9]*/-w %s/p}' | ipvsadm -R`,
+					addresses[f[0]], f[2]))
+			}
+		default:
+			wait := 4 * time.Second // an interval, and two probes
+			if f[1] == "vanishes" || s.state(f[0]) == "vanishes" {
+				wait = 7 * time.Second // the probes time out
+			}
+			s.set(f[0], f[1])
+			time.Sleep(wait)
+		}
 		s.compare(step)
 	}
+	s.countLosses()
+}
+
+func (s *failingSite) writeFiles() {
+	for director, addr := range s.vips {
+		s.write(director+".conf", failingConf(s.services, addr, s.dir, s.weights))
+	}
+}
+
+func (s *failingSite) state(server string) any {
+	state, _ := s.states.Load(server)
+	return state
 }
 
 func newFailingSite(t *testing.T, services []failingService) *failingSite {
 	s := &failingSite{world: newWorld(t, "d1", "k1", "rs1", "rs2", "rs3", "rs4", "client"), services: services,
-		vips: map[string]netip.Addr{"d1": vip, "k1": vip.Next()}}
+		vips: map[string]netip.Addr{"d1": vip, "k1": vip.Next()}, weights: map[string]int{"rs1": 1, "rs2": 2, "rs3": 3}}
 	var marks, counters string
 	for _, v := range services {
 		for _, addr := range s.vips {
@@ -87,9 +135,13 @@ func newFailingSite(t *testing.T, services []failingService) *failingSite {
 		s.check(s.lab.Host(director).AddAddress("eth0", addr.String()+"/32"))
 		s.check(s.lab.Host(director).Sysctl("net.ipv4.ping_group_range", "0 0"))
 	}
-	s.start("k1", keepalived, "-n", "-l", "-C", "-f", s.write("k1.conf", failingConf(services, s.vips["k1"], s.dir)))
+	for n := range clientsPerStep {
+		s.check(s.lab.Host("client").AddAddress("eth0", failingClient(n).String()+"/24"))
+	}
+	s.writeFiles()
+	s.start("k1", keepalived, "-n", "-l", "-C", "-f", filepath.Join(s.dir, "k1.conf"), "-p", filepath.Join(s.dir, "k1.pid"))
 	s.start("d1", program(t, "clusterd"), "-n", "--state-dir", s.stateDir("d1"), "--run-dir", s.runDir("d1"),
-		"-f", s.write("d1.conf", failingConf(services, s.vips["d1"], s.dir)))
+		"-f", filepath.Join(s.dir, "d1.conf"))
 	return s
 }
 
@@ -102,7 +154,6 @@ func (s *failingSite) serve(server string, protocol lab.Protocol, port uint16) {
 // answerChecks starts the services that failingChecks ask.
 func (s *failingSite) answerChecks(server string) {
 	h := s.lab.Host(server)
-	s.serve(server, lab.TCP, 80)
 	s.serve(server, lab.UDP, 80)
 	listen := func(address string) net.Listener {
 		ln, err := h.Listen("tcp", address)
@@ -112,8 +163,15 @@ func (s *failingSite) answerChecks(server string) {
 	}
 	cert := certtest.Issue(s, server, nil, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 	secure, mail := tls.NewListener(listen(":443"), &tls.Config{Certificates: []tls.Certificate{*cert}}), listen(":25")
-	web := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })}
-	go func() { _ = web.Serve(secure) }()
+	web := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if s.state(server) == "503" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		_, _ = io.WriteString(w, "ok")
+	})}
+	for _, ln := range []net.Listener{listen(":80"), secure} {
+		go func() { _ = web.Serve(ln) }()
+	}
 	go func() {
 		for conn, err := mail.Accept(); err == nil; conn, err = mail.Accept() {
 			go func() {
@@ -135,16 +193,18 @@ func (s *failingSite) answerChecks(server string) {
 	go func() { _ = names.ActivateAndServe() }()
 }
 
-// set makes a server work, refuse, vanish or fail only its script and file. Scripts also notice the other failures.
+// set makes a server work, refuse new connections, vanish, answer 503 on its health page, or fail only its script and
+// file. Scripts also notice a server that refuses or has vanished.
 func (s *failingSite) set(server, state string) {
+	s.states.Store(server, state)
 	if state == "vanishes" { // keepalived 2.2.7 never ends an SSL_GET whose server falls silent during the handshake
 		s.sh(server, "iptables-legacy -I INPUT -p tcp --syn -j DROP")
 		time.Sleep(time.Second)
 	}
 	rules := map[string]string{"vanishes": "-A INPUT -j DROP\n",
-		"refuses": "-A INPUT -p tcp -j REJECT --reject-with tcp-reset\n-A INPUT -p udp -j REJECT\n"}[state]
+		"refuses": "-A INPUT -p tcp --syn -j REJECT --reject-with tcp-reset\n-A INPUT -p udp -j REJECT\n"}[state]
 	s.sh(server, "iptables-legacy-restore <"+s.write("rules", "*filter\n"+rules+"COMMIT\n"))
-	if state == "works" {
+	if state == "works" || state == "503" {
 		s.check(os.RemoveAll(filepath.Join(s.dir, server+".failed")))
 		s.write(server+".number", "0\n")
 	} else {
@@ -159,14 +219,14 @@ func (s *failingSite) output(host string, argv ...string) string {
 	return string(out)
 }
 
-// servers returns a director's real servers by service, as "ADDRESS WEIGHT", the one that was added first in front.
+// servers returns a director's real servers by service, as "ADDRESS WEIGHT", sorted.
 func (s *failingSite) servers(director string) [][]string {
 	list, at := make([][]string, len(s.services)), -1
-	for line := range strings.Lines(s.output(director, "ipvsadm", "-Ln", "--nosort")) {
+	for line := range strings.Lines(s.output(director, "ipvsadm", "-Ln")) {
 		if f := strings.Fields(line); f[0] != "->" {
 			at = slices.IndexFunc(s.services, func(v failingService) bool { return v.name(s.vips[director]) == f[0]+" "+f[1] })
 		} else if address, _, _ := strings.Cut(f[1], ":"); at >= 0 {
-			list[at] = slices.Insert(list[at], 0, address+" "+f[3])
+			list[at] = append(list[at], address+" "+f[3])
 		}
 	}
 	return list
@@ -180,10 +240,7 @@ func (s *failingSite) compare(after string) {
 		var want, got string
 		ours = s.servers("d1")
 		for k, theirs := range s.servers("k1") {
-			v, own := s.services[k], slices.Clone(ours[k])
-			if slices.Sort(theirs); !slices.Contains([]string{"sh", "mh", "dh"}, v.scheduler) || strings.Contains(v.settings, "sorry") {
-				slices.Sort(own)
-			}
+			v, own := s.services[k], ours[k]
 			name := fmt.Sprintf("%d %.4s %s %q", v.port, v.check, v.scheduler, v.settings)
 			if want, got = want+fmt.Sprintln(name, theirs), got+fmt.Sprintln(name, own); len(own)+len(theirs) == 0 && after == "the start" {
 				return "there is no table yet"
@@ -194,13 +251,13 @@ func (s *failingSite) compare(after string) {
 	for _, server := range failingServers {
 		s.sh(server, "iptables-legacy -t mangle -Z")
 	}
-	served := s.addClients()
-	time.Sleep(time.Second) // for the earlier clients
+	served := s.addClients(ours)
+	time.Sleep(2 * time.Second) // for the earlier clients
 	removed := 0
 	for _, server := range failingServers {
 		counters := s.output(server, "iptables-legacy-save", "-c", "-t", "mangle")
 		for k, v := range s.services {
-			if slices.ContainsFunc(ours[k], func(line string) bool { return strings.HasPrefix(line, addresses[server]+" ") }) {
+			if entryOf(ours[k], server) != "" {
 				continue
 			}
 			if removed++; !strings.Contains(counters, fmt.Sprintf("[0:0] -A PREROUTING -d %v/32 -p %s -m %[2]s --dport %d\n", vip,
@@ -220,39 +277,6 @@ func (s *failingSite) compare(after string) {
 // usesFailedServer reports whether a server has failed without its check noticing. Which clients get it is chance.
 func (s *failingSite) usesFailedServer(table []string) bool {
 	return slices.ContainsFunc(failingServers, func(server string) bool {
-		isIn := func(line string) bool { return strings.HasPrefix(line, addresses[server]+" ") }
-		return slices.ContainsFunc(table, isIn) && strings.Contains(s.output(server, "iptables-legacy", "-S", "INPUT"), "-A INPUT")
+		return entryOf(table, server) != "" && strings.Contains(s.output(server, "iptables-legacy", "-S", "INPUT"), "-A INPUT")
 	})
-}
-
-const clientsPerStep = 3
-
-// addClients opens connections that keep sending, and returns how many were served, by director and service.
-func (s *failingSite) addClients() map[string][]int {
-	var mu sync.Mutex
-	var opening sync.WaitGroup
-	served := map[string][]int{"d1": make([]int, len(s.services)), "k1": make([]int, len(s.services))}
-	for director, addr := range s.vips {
-		for k := range len(s.services) * clientsPerStep {
-			v := s.services[k/clientsPerStep]
-			client := lab.Client{Host: s.lab.Host("client"), To: netip.AddrPortFrom(addr, v.port), Protocol: v.protocol,
-				Timeout: 2 * time.Second}
-			opening.Go(func() {
-				conn, err := client.Open(s.ctx)
-				if err != nil {
-					return
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				served[director][k/clientsPerStep]++
-				ctx, stop := context.WithTimeout(s.ctx, 45*time.Second)
-				context.AfterFunc(ctx, func() { stop(); _ = conn.Close() })
-				if director == "d1" {
-					go conn.Keep(ctx, 700*time.Millisecond)
-				}
-			})
-		}
-	}
-	opening.Wait()
-	return served
 }
