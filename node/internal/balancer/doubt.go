@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -9,9 +10,9 @@ import (
 	"quorate/node/internal/vserver"
 )
 
-// A real server that the pool takes out leaves the table, as under keepalived. It is then in doubt if it has connections
-// and may be fine: it is only unreachable, a script has failed, or the service has lost its quorum. While any server is
-// in doubt, the connections of all removed servers stall, and go on if their server returns. See expiry.go.
+// A server that the pool takes out leaves the table, as under keepalived. Unless an operator has removed it, it is then
+// in doubt if it has connections: no failed check proves that they are lost. While any server is in doubt, the
+// connections of all removed servers stall, and go on if their server returns. See expiry.go.
 
 const (
 	// doubtLimit outlasts the restart of a switch, and is below the kernel's default timeout of a UDP flow.
@@ -21,7 +22,7 @@ const (
 	maxCounted = 2000
 )
 
-// doubts decides which real servers are in doubt.
+// doubts decides which servers are in doubt.
 type doubts struct {
 	out         *outbox
 	readTableBy func(time.Duration)
@@ -31,23 +32,20 @@ type doubts struct {
 	services  []*service    // those with a server in doubt
 	uncounted bool          // the next reading precedes the removal of such a server
 	next      time.Duration // no doubt ends before this time
-	changed   []*service    // those in which a doubt has begun or ended in this step
 }
 
-// update begins and ends doubts after a change to a service's pool, or to the reason of a failure.
+// update begins and ends doubts after a change to a service's pool.
 func (d *doubts) update(v *service) {
 	now, doubted := d.out.now, false
-	for k, r := range each(v.servers) {
+	for k, r := range v.eachDoubt() {
 		in, was := v.inTable(now, k), r.inDoubt
 		leaves := !in && r.inTable && d.adopted
 		staysOut := !in && was
-		r.inDoubt = (leaves || staysOut) && v.mayBeFine(k)
+		r.inDoubt = (leaves || staysOut) && !v.removedByOperator(k)
 		if r.inDoubt && !was {
 			d.begin(v, r)
 		}
-		if r.inTable, doubted = in, doubted || r.inDoubt; r.inDoubt != was {
-			d.changed = append(d.changed, v)
-		}
+		r.inTable, doubted = in, doubted || r.inDoubt
 	}
 	if doubted && !v.doubted {
 		d.services = append(d.services, v)
@@ -59,7 +57,7 @@ func (d *doubts) update(v *service) {
 
 // begin starts a doubt. One without a reason to wait still lasts until the server has been removed: a removal with
 // expire_nodest_conn makes the kernel drop the connections of the servers that follow within the next moments too.
-func (d *doubts) begin(v *service, r *server) {
+func (d *doubts) begin(v *service, r *doubt) {
 	now := d.out.now
 	r.doubtEnds = now + doubtLimit
 	if !slices.ContainsFunc(v.frontends, func(f ipvs.Service) bool { return f.Protocol != ipvs.UDP }) {
@@ -71,16 +69,47 @@ func (d *doubts) begin(v *service, r *server) {
 	d.next = min(d.next, r.doubtEnds)
 }
 
-// inTable reports whether the table has a real server, perhaps as the sorry server.
+// eachDoubt iterates over the real servers, and then over a sorry server that is none of them. The sorry server has the
+// index len(v.servers).
+func (v *service) eachDoubt() iter.Seq2[int, *doubt] {
+	return func(yield func(int, *doubt) bool) {
+		hasOwnSorry := v.cfg.SorryServer != nil
+		for k, r := range each(v.servers) {
+			hasOwnSorry = hasOwnSorry && !r.is(vserver.SorryDestination(v.cfg))
+			if !yield(k, &r.doubt) {
+				return
+			}
+		}
+		if hasOwnSorry {
+			yield(len(v.servers), &v.sorry)
+		}
+	}
+}
+
+func (v *service) isSorry(k int) bool { return k == len(v.servers) }
+
+func (v *service) destination(k int) ipvs.Destination {
+	if v.isSorry(k) {
+		return vserver.SorryDestination(v.cfg)
+	}
+	return vserver.Destination(v.cfg, v.servers[k].cfg)
+}
+
+// inTable reports whether the table has a server. A real server may be there as the sorry server.
 func (v *service) inTable(now time.Duration, k int) bool {
+	if v.isSorry(k) {
+		return v.pool.SorryLine().In
+	}
 	return v.pool.Line(now, k).In || v.pool.SorryLine().In && v.servers[k].is(vserver.SorryDestination(v.cfg))
 }
 
-// mayBeFine reports whether a removed server has neither failed by itself, nor been removed on purpose.
-func (v *service) mayBeFine(k int) bool {
-	r := &v.servers[k]
-	byOperator := r.drained || poolOrder(r.override).Mode == checker.Maint
-	return !byOperator
+func (v *service) removedByOperator(k int) bool {
+	return !v.isSorry(k) && (v.servers[k].drained || poolOrder(v.servers[k].override).Mode == checker.Maint)
+}
+
+// standsBy reports whether a server is normally out of the table, so its absence does not suggest a recent removal.
+func (v *service) standsBy(k int) bool {
+	return v.isSorry(k) || v.servers[k].cfg.Backup && v.pool.Up(k) && v.pool.Held()
 }
 
 func isLarge(t ipvs.Table) bool {
@@ -94,16 +123,12 @@ func isLarge(t ipvs.Table) bool {
 // read ends the doubts about servers that are about to be removed, and have no connections in t. The first reading
 // instead finds the servers that are out already: a previous worker may have doubted them, or kept them at weight 0.
 func (d *doubts) read(services []*service, t ipvs.Table, hasConnections bool) {
-	servers := 0
-	for _, e := range t {
-		servers += len(e.Destinations)
-	}
-	d.large = servers > maxCounted
+	d.large = isLarge(t)
 	if !d.adopted {
 		d.adopted = true
 		for _, v := range services {
-			for _, r := range each(v.servers) {
-				r.inTable = hasConnections
+			for k, r := range v.eachDoubt() {
+				r.inTable = hasConnections && !v.standsBy(k)
 			}
 			d.update(v)
 		}
@@ -113,7 +138,7 @@ func (d *doubts) read(services []*service, t ipvs.Table, hasConnections bool) {
 	}
 	d.uncounted = false
 	for _, v := range d.services {
-		for k, r := range each(v.servers) {
+		for k, r := range v.eachDoubt() {
 			if !r.inDoubt {
 				continue
 			}
@@ -132,9 +157,9 @@ func (d *doubts) expire() {
 	d.next = d.out.now + doubtLimit
 	d.services = slices.DeleteFunc(d.services, func(v *service) bool {
 		v.doubted = false
-		for _, r := range each(v.servers) {
+		for _, r := range v.eachDoubt() {
 			if r.inDoubt && r.doubtEnds <= d.out.now {
-				r.inDoubt, d.changed = false, append(d.changed, v)
+				r.inDoubt = false
 			} else if r.inDoubt {
 				v.doubted, d.next = true, min(d.next, r.doubtEnds)
 			}
@@ -143,7 +168,7 @@ func (d *doubts) expire() {
 	})
 }
 
-// serverCount is what the kernel has of a real server, summed over the addresses of its service.
+// serverCount is what the kernel has of a server, summed over the addresses of its service.
 type serverCount struct {
 	hasService, hasServer bool
 
@@ -152,11 +177,12 @@ type serverCount struct {
 }
 
 func (v *service) count(server int, t ipvs.Table) (n serverCount) {
+	d := v.destination(server)
 	for _, f := range v.frontends {
 		e, found := t.Get(f.Key)
 		n.hasService = n.hasService || found
 		for _, x := range e.Destinations {
-			if !v.servers[server].is(x) {
+			if x.Addr != d.Addr || x.Forward == ipvs.NAT && x.Port != d.Port {
 				continue
 			}
 			n.hasServer = true

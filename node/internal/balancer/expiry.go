@@ -10,7 +10,6 @@ import (
 	"quorate/ipvs"
 	"quorate/ipvs/connsync"
 	"quorate/node/internal/event"
-	"quorate/node/internal/vserver"
 )
 
 // expiry decides net.ipv4.vs.expire_nodest_conn, which applies to all services alike. With 0, the kernel drops the
@@ -47,7 +46,7 @@ func (e *expiry) note(ops []ipvs.Op) {
 // adopt notes the servers that are in doubt when the worker starts, because its predecessor has removed them.
 func (e *expiry) adopt(services []*service) {
 	for _, v := range services {
-		for k, r := range each(v.servers) {
+		for k, r := range v.eachDoubt() {
 			if !r.inDoubt {
 				continue
 			}
@@ -62,7 +61,7 @@ func (e *expiry) isRemoved(d connsync.Destination) bool { return e.removed[d] }
 
 // syncedDestinations returns a server's destination for each address of its service.
 func (v *service) syncedDestinations(server int) (list []connsync.Destination) {
-	d := vserver.Destination(v.cfg, v.servers[server].cfg)
+	d := v.destination(server)
 	for _, f := range v.frontends {
 		if d.Forward != ipvs.NAT {
 			d.Port = f.Port

@@ -72,10 +72,6 @@ type tuning struct {
 	active      bool // there are active-active VIPs
 }
 
-func (t *tuning) apply(out *outbox, g *config.Global, stalls, connSync, active bool) {
-	t.update(out, g, stalls, false, connSync, active)
-}
-
 func (t *tuning) update(out *outbox, g *config.Global, stalls, movesSticky, connSync, active bool) {
 	want := tuning{true, ipvs.Timeouts{TCP: g.LVSTimeoutTCP.V, TCPFin: g.LVSTimeoutTCPFin.V, UDP: g.LVSTimeoutUDP.V},
 		stalls, movesSticky, connSync, active}
