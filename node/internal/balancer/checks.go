@@ -83,6 +83,9 @@ func (cs *checks) start(list []pendingStart) {
 		if c.cfg.Warmup.Set {
 			spread = c.cfg.Warmup.V
 		}
+		if c.awaited {
+			spread = min(spread, time.Duration(len(list))*time.Millisecond)
+		}
 		c.m.Init(checker.Config{
 			DelayLoop: c.cfg.DelayLoop.V, Retry: c.cfg.Retry.V, DelayBeforeRetry: c.cfg.DelayBeforeRetry.V,
 			Alpha: c.cfg.Alpha.V || c.startedDown, Told: c.cfg.Told(), Before: c.initial,
@@ -263,6 +266,7 @@ func (cs *checks) settle(c *check) {
 		cs.vote(c)
 	}
 	cs.updateDown(c)
+	cs.pools.admit(c)
 }
 
 func (cs *checks) reportVerdict(c *check, v checker.Verdict) {

@@ -9,6 +9,7 @@
 //	  -> doubts (doubt.go)    decides whether the connections of the others stall, or are reset (expiry.go)
 //	  -> sticky (sticky.go)   decides whether sticky clients leave the servers of weight 0
 //	  -> Services.plan        builds the desired entries of the services that changed
+//	  -> lowered (lowered.go) keeps the weights that an administrator has lowered with ipvsadm
 //	  -> package reconcile    brings the kernel's table in line
 //	  -> routing (routing.go) tells package announce which VIPs this director can serve
 //	  -> survey (fitness.go)  tells the elector which real servers fail here

@@ -165,6 +165,7 @@ func (cs *checks) settlePanel(c *check) {
 		cs.updateDown(c)
 	}
 	cs.updateOverruled(c)
+	cs.pools.admit(c)
 }
 
 // updateOverruled detects a check that keeps failing here while most directors see it succeed. Peers
