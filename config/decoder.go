@@ -178,7 +178,7 @@ func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
 						"the %s block", other.Name, cmp.Or(s.Path(), "the top level"), kw)
 				continue
 			}
-			d.startEntry(item, kw)
+			d.startEntry(item)
 			r.each(d, item)
 		}
 	case r.open(d, s):
@@ -189,33 +189,20 @@ func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
 	}
 }
 
-const hintNoBlock = "delete this pair of braces so that the lines inside take effect"
-
-// checkBraces reports a missing or unexpected block. It returns false if s cannot be decoded.
+// checkBraces reports a missing block. It returns false if s cannot be decoded.
 func (d *decoder) checkBraces(s *syntax.Stmt, wantBlock bool) bool {
-	switch kw := s.Def.Name; {
-	case wantBlock && !s.IsBlock:
+	if wantBlock && !s.IsBlock {
+		kw := s.Def.Name
 		d.Errorf(s.Pos, "missing-brace", kw, "write "+kw+" ... { ... }", "%s is a block, but its { is missing", kw)
 		return false
-	case !wantBlock && s.IsBlock:
-		hint := hintNoBlock
-		if k := s.Scope.Lookup(s.Words[len(s.Words)-1].Text); k != nil && k.IsBlock() {
-			hint = "start a new line before " + k.Name + ", and put each setting on its own line"
-		}
-		d.Errorf(s.Open, "unexpected-brace", kw, hint,
-			"%s takes no block, so the lines between these braces are ignored", kw)
 	}
 	return true
 }
 
-// startEntry makes an entry of the list kw the current statement, and checks its form.
-func (d *decoder) startEntry(item *syntax.Stmt, kw string) {
+// startEntry makes an entry of a list the current statement, and checks its form.
+func (d *decoder) startEntry(item *syntax.Stmt) {
 	d.Statement = item
 	d.checkPunctuation(item, 0)
-	if item.IsBlock {
-		d.Errorf(item.Open, "unexpected-brace", item.Keyword(), hintNoBlock,
-			"an entry in %s cannot have its own block, so the lines between these braces are ignored", kw)
-	}
 }
 
 // holdsAddresses reports whether every entry of a list begins with an address.

@@ -220,7 +220,7 @@ func (d *decoder) generic(s *syntax.Stmt) {
 	ok := true
 	if k.IsBlock() { // linkbeat_interfaces
 		for _, item := range s.Children {
-			d.startEntry(item, k.Name)
+			d.startEntry(item)
 			if d.ifname(item.Words[0], k.Name) &&
 				(len(item.Words) < 2 || d.oneOf(item.Words[1], k.Name, "MII", "ETHTOOL", "IOCTL")) {
 				set.Items = append(set.Items, Setting{Block: k.Body.Path, Owner: d.owner,

@@ -105,6 +105,17 @@ func TestStrayBracesNameTheLostVIP(t *testing.T) {
 	}
 }
 
+// Only the syntax tree reports a block after a setting or a list entry, so it must know each of them.
+func TestNoStatementTakesStrayBlock(t *testing.T) {
+	for i, r := range theRules() {
+		if k := theSchema().Lookup(r.block, r.keyword); k != nil && k.IsBlock() != r.isBlock() {
+			t.Errorf("rule %d and the schema disagree on whether %s is a block", i, r.keyword)
+		} else if k != nil && r.each != nil && !k.Body.IsList && len(k.Body.Keywords) > 0 {
+			t.Errorf("the schema does not know that %s is a list", r.keyword)
+		}
+	}
+}
+
 func TestUnmatchedBraceInComment(t *testing.T) {
 	text := strings.Replace(strings.Join(annotated, "\n"), "nopreempt", "nopreempt // {", 1)
 	ds := Lint("k", Files{"k": text}, Options{})
