@@ -133,7 +133,7 @@ func TestPages(t *testing.T) {
 		{"a status", "path /busy", p, false, "GET /busy: status 503, expected 200-299"},
 		{"a list of codes", "path /busy\nstatus_code 200 500-599", p, true, "GET /busy: status 503"},
 		{"a password", "path /busy?password=S9&token=S0", p, false,
-			"GET /busy?password=********: status 503, expected 200-299"},
+			"GET /busy?********: status 503, expected 200-299"},
 		{"a redirect is not followed", "path /moved\nstatus_code 200", p, false,
 			"GET /moved: status 302, expected 200"},
 		{"a regex", "path /\nregex \"[0-9]+ (?=users)\"", p, true, "GET /: status 200"},
