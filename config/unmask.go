@@ -13,7 +13,7 @@ import (
 )
 
 // CodeMasked is the code of a diagnostic about Stars in place of a secret.
-const CodeMasked = "masked-secret"
+const CodeMasked = diag.CodeMasked
 
 const realValue = "write the real value, which an admin can print with clusterctl get --show-secrets"
 
