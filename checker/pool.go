@@ -31,7 +31,7 @@ type ServerConfig struct {
 	Checks  []Opinion // what each of its checks says now; without a check it is always up
 	Order   Order
 	// Untried is for a new server that counts as up, but gets no clients until Passed. It is ignored if the
-	// service would lose its quorum meanwhile.
+	// service has no quorum without it, unless the service had none before and keeps all its servers.
 	Untried bool
 }
 
@@ -191,10 +191,11 @@ func (p *Pool) configure(ev Configure) {
 	old := p.servers
 	p.cfg = ev.PoolConfig
 	p.servers = make([]member, len(p.cfg.Servers))
-	total := 0
+	total, kept := 0, 0
 	for k, s := range p.cfg.Servers {
 		if k < len(ev.Was) && ev.Was[k] >= 0 && ev.Was[k] < len(old) {
 			p.servers[k] = old[ev.Was[k]]
+			kept++
 		}
 		p.servers[k].up, p.servers[k].weight = s.judge()
 		p.servers[k].untried = p.servers[k].up && (p.servers[k].untried || s.Untried)
@@ -203,7 +204,8 @@ func (p *Pool) configure(ev Configure) {
 	// More than all servers together have can never be reached (keepalived lowers it as well).
 	p.cfg.Quorum = max(1, min(p.cfg.Quorum, total))
 	p.cfg.Hysteresis = max(0, min(p.cfg.Hysteresis, p.cfg.Quorum-1))
-	if p.held && !p.enough(true, p.live(!p.primary), true) {
+	replaces := p.held || kept < len(old)
+	if replaces && !p.enough(p.held, p.live(!p.primary), true) {
 		for k := range p.servers {
 			p.servers[k].untried = false
 		}

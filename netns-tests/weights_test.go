@@ -133,3 +133,31 @@ func TestLoweredWeightStays(t *testing.T) {
 	s.hasWeight("d1", "rs1", 3)
 	s.hasWeight("d2", "rs1", 3)
 }
+
+func TestAddedServerWaitsForItsCheck(t *testing.T) {
+	if !inGuest(t) {
+		return
+	}
+	s := newWeightsSite(t, "rr", "rs1")
+	s.stops["rs2"]()
+	s.sh("rs2", "iptables-legacy -A INPUT -d "+addresses["rs2"]+" -j DROP") // its check takes 3 s, and clients are refused
+	added := make(chan result)
+	go func() { added <- s.tryCtl("d1", "rs", "add", poolService, addresses["rs2"]) }()
+	failed := 0
+	for end := time.Now().Add(8 * time.Second); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		failed += s.answers("d1")[""]
+	}
+	if r := <-added; failed > 0 || r.code != 0 || !strings.Contains(r.out, "is DOWN") {
+		t.Errorf("%d clients failed after rs add: %v", failed, r)
+	}
+	s.ctl("d1", "rs", "add", poolService, addresses["rs3"])
+	s.hasWeight("d1", "rs3", 3)
+
+	// A file that replaces the only server leaves no gap, even if the first check is slow.
+	s.sh("rs3", "iptables-legacy -A INPUT -d "+addresses["rs3"]+" -j DROP")
+	for _, d := range []string{"k1", "d2"} {
+		s.write(d+".conf", weightsConf(s.vips[d], "rr", "rs3"))
+		s.sh(d, "kill -HUP $(cat "+s.pidFile(d)+")")
+		s.hasWeight(d, "rs3", 3)
+	}
+}

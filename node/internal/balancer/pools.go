@@ -45,7 +45,8 @@ func (v *service) configurePool(now time.Duration, oldIndex []int, hadQuorum boo
 			opinions = append(opinions, c.opinion())
 		}
 		cfg.Servers[k] = checker.ServerConfig{Weight: r.cfg.Weight.V, Inhibit: r.cfg.InhibitOnFailure.V,
-			Backup: r.cfg.Backup, Order: poolOrder(r.override), Checks: slices.Clip(opinions[first:])}
+			Backup: r.cfg.Backup, Order: poolOrder(r.override), Checks: slices.Clip(opinions[first:]),
+			Untried: oldIndex != nil && oldIndex[k] < 0 && len(r.checks) > 0}
 		if r.drained {
 			cfg.Servers[k].Order.Mode = checker.Maint
 		}

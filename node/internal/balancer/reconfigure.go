@@ -46,6 +46,9 @@ func (s *Services) configure(ev event.Configure) {
 	}
 	s.pools.flaps.prune(s.byName)
 	findTwins(s.services, d, starts)
+	for _, c := range starts { // a twin's first probe waits for its leader's next one
+		c.passed = c.awaited && c.leader != nil && c.leader.passed
+	}
 	s.checks.start(starts)
 	s.view.configure(cfg, d, starts, generation)
 

@@ -241,12 +241,12 @@ func (c *check) provenUp() bool {
 	return c.opinion().Up && (c.startedDown || c.m.Ran() || c.shared != nil && len(c.shared.panel.Reports()) > 0)
 }
 
-// hasPassed reports whether the last result was good: its own, a twin's, or another director's.
+// hasPassed reports whether the last result was good, here or on a director that shares the check.
 func (c *check) hasPassed() bool {
 	if c.shared != nil && slices.ContainsFunc(c.shared.panel.Reports(), func(r checker.Report) bool { return r.Up }) {
 		return true
 	}
-	return c.passed || c.leader != nil && c.leader.passed || c.cfg.Told() && c.m.Ran() && c.m.Up()
+	return c.passed || c.cfg.Told() && c.m.Ran() && c.m.Up()
 }
 
 // label names a check and its target: "TCP_CHECK to 192.168.2.11:80".

@@ -19,7 +19,8 @@ import (
 // needs, the table also matches which real servers really answer.
 //
 // The verdicts are computed here independently of the code under test, by keepalived's rules: the
-// first probe decides at once, and later failures count after the configured retries.
+// first probe decides at once, and later failures count after the configured retries. Unlike there, a server
+// that is added to a running service may stay out of the table until its checks have passed.
 
 // Services tracks the verdicts that one checker worker must reach.
 type Services struct {
@@ -45,6 +46,7 @@ type checkState struct {
 	up       bool
 	ran      bool
 	probing  bool
+	untried  bool // its server was added, has not passed, and has not been in the table
 	failures int
 
 	shared uint64                // the check's ID among the directors
@@ -78,6 +80,7 @@ func (o *Services) Saw(now time.Duration, ev node.Event) {
 				p.failures = 0
 				return
 			}
+			p.untried = p.untried && !ev.OK
 			if p.failed = !ev.OK; !o.shared() {
 				p.answered(ev.OK)
 				o.count(p.service)
@@ -119,9 +122,14 @@ func (o *Services) configured(c *config.Config) {
 	o.conf, o.checks, o.lost = c, map[node.ProbeID]*checkState{}, map[*config.VirtualServer]bool{}
 	o.byServer, o.names = map[*config.RealServer][]*checkState{}, map[*config.VirtualServer]string{}
 	for _, v := range c.VirtualServers {
+		was, known := lost[fmt.Sprint(v, v.Protocol.V)]
+		waits := false
 		for _, r := range v.RealServers {
+			_, existed := alive[node.CheckID(v, r, 0)]
 			for k, cc := range r.Checks {
 				id := node.CheckID(v, r, k)
+				untried := known && !existed || old[id] != nil && old[id].untried
+				waits = waits || untried
 				if p := old[id]; p != nil && p.check.SameAs(cc) {
 					p.check, p.service = cc, v
 					o.checks[id] = p
@@ -131,16 +139,17 @@ func (o *Services) configured(c *config.Config) {
 				// server was in service.
 				up := !cc.Alpha.V && !slices.Contains(o.down, id) && (old[id] == nil || old[id].up)
 				in := alive[node.CheckID(v, r, 0)] || o.leftAlive(c, v, r)
-				o.checks[id] = &checkState{service: v, check: cc, up: up || in, ran: in}
+				o.checks[id] = &checkState{service: v, check: cc, up: up || in, ran: in, untried: untried}
 			}
 		}
 		o.index(v)
-		was, known := lost[fmt.Sprint(v, v.Protocol.V)]
 		if live, _ := liveWeight(v, o.up); !known {
 			was = live < v.Quorum.V
 		}
 		o.lost[v] = was
-		o.count(v)
+		if !waits { // otherwise admit does
+			o.count(v)
+		}
 	}
 	for _, v := range c.VirtualServers {
 		o.index(v) // again, because a later block may have replaced a check with the same ID
@@ -234,7 +243,32 @@ func (o *Services) count(v *config.VirtualServer) {
 
 // up is the verdict on a real server.
 func (o *Services) up(r *config.RealServer) bool {
-	return !slices.ContainsFunc(o.byServer[r], func(p *checkState) bool { return !p.up })
+	return !slices.ContainsFunc(o.byServer[r], func(p *checkState) bool { return !p.up || p.untried })
+}
+
+// admit ends the wait of the added servers that are in the table, or have failed.
+func (o *Services) admit(table ipvs.Table) {
+	for _, v := range o.conf.VirtualServers {
+		for _, r := range v.RealServers {
+			checks := o.byServer[r]
+			if !slices.ContainsFunc(checks, func(p *checkState) bool { return p.untried }) {
+				continue
+			}
+			serves := func(d ipvs.Destination) bool {
+				isIt := d.Addr == r.Addr.V && (d.Forward != ipvs.NAT || int(d.Port) == r.Port.V)
+				return isIt && (d.Weight > 0 || !r.InhibitOnFailure.V)
+			}
+			over := slices.ContainsFunc(checks, func(p *checkState) bool { return !p.up })
+			for _, key := range keysOf(o.conf, v) {
+				e, _ := table.Get(key)
+				over = over || slices.ContainsFunc(e.Destinations, serves)
+			}
+			for _, p := range checks {
+				p.untried = p.untried && !over
+			}
+		}
+		o.count(v)
+	}
 }
 
 // keysOf returns the IPVS keys of a virtual server.
@@ -376,6 +410,7 @@ func (o *Services) Idle() {
 	if o.conf == nil || o.failed || !ok {
 		return
 	}
+	o.admit(table)
 	if o.shared() {
 		if wrong := o.adopt(h.Mono()); wrong != "" {
 			o.checker.violate(balanced, "%s %s", h.Name(), wrong)

@@ -3,7 +3,10 @@ package overridecmd
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +15,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/internal/program/console"
+	"quorate/node"
 )
 
 const serverEditHelp = `
@@ -27,7 +31,10 @@ func addServerCmd(c *cli.Session) *cobra.Command {
 		Use: "add SERVICE SERVER", Short: "add a real server to the configuration",
 		Long: `Add a real server to a service. Its port, weight and health checks are copied
 from another real server of the service, with the address replaced. If the
-service already has the server, print "unchanged" and exit with status 0.` + serverEditHelp,
+service already has the server, print "unchanged" and exit with status 0.
+
+The server gets clients once its checks have passed. If they fail, the command
+prints a note, and still exits with status 0.` + serverEditHelp,
 		Example: `  # Add the real server 192.0.2.83 to the service 192.0.2.80:80
   clusterctl rs add 192.0.2.80:80 192.0.2.83 -m 'scale out'
   # Add it with the health checks of 192.0.2.81, and weight 5
@@ -120,6 +127,10 @@ func editServer(ctx context.Context, c *cli.Session, q api.RealServerRequest, re
 		}
 		return err
 	}
+	took := time.Since(began)
+	if !remove && !q.DryRun && len(res.Changes) > 0 {
+		res.Notes = append(res.Notes, checkNotes(ctx, cl, res.Changes)...)
+	}
 	return c.Print(res, func(w io.Writer) {
 		for _, x := range res.Changes {
 			console.Say(w, line, console.Clean(x.Server), console.Clean(x.Service))
@@ -140,7 +151,40 @@ func editServer(ctx context.Context, c *cli.Session, q api.RealServerRequest, re
 			console.Say(w, "checked    nothing was changed (--dry-run); generation %d is active\n", res.Generation)
 		default:
 			console.Say(w, "active     generation %d runs on %s  %.1f s\n", res.Generation,
-				api.Plural(len(res.Directors), "director"), time.Since(began).Seconds())
+				api.Plural(len(res.Directors), "director"), took.Seconds())
 		}
 	})
+}
+
+// firstCheckWait is a little longer than the default connect_timeout.
+const firstCheckWait = 6 * time.Second
+
+// checkNotes waits for the first checks of added servers, and describes those that have not passed.
+func checkNotes(ctx context.Context, cl *api.Client, added []api.RealServerChange) (notes []string) {
+	q := api.ServicesRequest{ServiceQuery: node.ServiceQuery{Match: added[0].Server}}
+	for end := time.Now().Add(firstCheckWait); ; time.Sleep(250 * time.Millisecond) {
+		page, err := cl.Services(ctx, q)
+		if err != nil {
+			return []string{fmt.Sprintf("cannot tell whether %s passes its checks: %v", q.Match, err)}
+		}
+		q.Without = slices.Sorted(maps.Keys(page.Silent))
+		var unchecked []string
+		notes = nil
+		for _, s := range page.Services {
+			for _, r := range s.Servers {
+				isThis := func(x api.RealServerChange) bool { return x.Service == s.Service && x.Server == r.Server }
+				switch {
+				case r.Sorry || !slices.ContainsFunc(added, isThis):
+				case r.Detail == node.NotChecked:
+					unchecked = append(unchecked, r.Server+" gets clients once its first check has passed")
+				case !r.Up:
+					notes = append(notes, fmt.Sprintf("%s is DOWN, and gets no clients until its checks pass: %s",
+						r.Server, r.Detail))
+				}
+			}
+		}
+		if len(unchecked) == 0 || time.Now().After(end) {
+			return append(notes, unchecked...)
+		}
+	}
 }
