@@ -13,8 +13,8 @@ import (
 	"quorate/internal/harness/lab"
 )
 
-// clientsPerStep is how many client addresses there are. After each step, each opens a connection to each service.
-const clientsPerStep = 4
+// clientsPerStep is how many client addresses a round has. After each step, each opens a connection to each service.
+const clientsPerStep = 3
 
 func failingClient(n int) netip.Addr { return netip.AddrFrom4([4]byte{192, 168, 2, byte(101 + n)}) }
 
@@ -34,9 +34,10 @@ type openConn struct {
 
 // A failingRound has the clients of a sequence of steps, after which all servers work again.
 type failingRound struct {
-	ctx    context.Context
-	ending chan struct{}
-	steps  int
+	ctx     context.Context
+	ending  chan struct{}
+	steps   int
+	clients [clientsPerStep]netip.Addr
 
 	mu     sync.Mutex
 	conns  []*openConn
@@ -66,8 +67,9 @@ func (s *failingSite) addClients(table [][]string) map[string][]int {
 	for director := range s.vips {
 		for k := range len(s.services) * clientsPerStep {
 			who := serviceClient{director, k / clientsPerStep, k % clientsPerStep}
+			busy := who.client == r.steps%clientsPerStep && r.steps%4 == 1 // more would overload a guest
 			opening.Go(func() {
-				server := s.visit(who, who.client == r.steps%clientsPerStep && r.steps%3 == 1) // more would overload a guest
+				server := s.visit(who, busy)
 				r.mu.Lock()
 				defer r.mu.Unlock()
 				if server != "" {
@@ -104,7 +106,7 @@ func (s *failingSite) visit(who serviceClient, busy bool) (server string) {
 	const connectTimeout, interval = 2 * time.Second, 2 * time.Second
 	r, v := s.round, s.services[who.service]
 	client := lab.Client{Host: s.lab.Host("client"), To: netip.AddrPortFrom(s.vips[who.director], v.port),
-		From: []netip.Addr{failingClient(who.client)}, Protocol: v.protocol, Timeout: 3 * time.Minute}
+		From: []netip.Addr{r.clients[who.client]}, Protocol: v.protocol, Timeout: 3 * time.Minute}
 	if v.protocol == lab.UDP {
 		client.Timeout = connectTimeout
 	}

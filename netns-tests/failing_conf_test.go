@@ -51,6 +51,9 @@ func failingServices(r *rand.Rand) []failingService {
 		if k%6 == 0 && !strings.Contains(s.settings, persistent) { // these have no sorry server to take their clients
 			s.settings += persistent
 		}
+		if at == 1 { // a 503 must take a server with TCP connections out of the table
+			s.protocol, s.settings = lab.TCP, strings.ReplaceAll(s.settings, "inhibit_on_failure\n", "")
+		}
 		if sorry != "" {
 			s.settings += fmt.Sprintf("sorry_server %s %d\n", addresses[sorry], s.port)
 		}

@@ -35,6 +35,7 @@ type failingSite struct {
 	weights  map[string]int        // in the files
 	states   sync.Map              // by server; see set
 	round    *failingRound
+	rounds   int
 }
 
 // After every failure, return and new weight of a real server, clusterd's table has keepalived's servers and weights, and
@@ -47,8 +48,9 @@ func TestFailingServersLikeKeepalived(t *testing.T) {
 	testenv.Need(t, "iptables")
 	r := rand.New(rand.NewPCG(testenv.SoakSeeds(1), 0))
 	s := newFailingSite(t, failingServices(r))
-	s.play("rs3 ipvsadm 0", "rs2 503", "rs2 works", "rs3 ipvsadm 3", "rs2 weight 0", "rs1 script", "rs1 works", "rs2 weight 2",
+	s.play("rs2 503", "rs2 works", "rs2 weight 0", "rs1 script", "rs1 works", "rs2 weight 2",
 		"rs2 script", "rs3 vanishes", "rs2 works", "rs1 refuses", "rs3 works", "rs1 works")
+	s.play("rs3 ipvsadm 0", "rs2 503", "rs2 works", "rs3 ipvsadm 3")
 	states := []string{"script", "vanishes", "refuses", "503", "works", "works"}
 	for range testenv.SoakSize(0, 8) {
 		k, how := r.IntN(3), []string{"weight", "ipvsadm"}[r.IntN(2)]
@@ -65,6 +67,11 @@ func (s *failingSite) play(steps ...string) {
 	ctx, stop := context.WithCancel(s.ctx)
 	defer stop()
 	s.round = &failingRound{ctx: ctx, ending: make(chan struct{}), sticky: map[serviceClient]string{}, moved: s.perService()}
+	for n := range clientsPerStep { // new addresses, which no earlier failure has made stick to the remaining servers
+		s.round.clients[n] = failingClient(s.rounds*clientsPerStep + n)
+		s.check(s.lab.Host("client").AddAddress("eth0", s.round.clients[n].String()+"/24"))
+	}
+	s.rounds++
 	s.compare("the start")
 	for _, step := range steps {
 		switch f := strings.Fields(step); f[1] {
@@ -134,9 +141,6 @@ func newFailingSite(t *testing.T, services []failingService) *failingSite {
 		mangle(director, marks)
 		s.check(s.lab.Host(director).AddAddress("eth0", addr.String()+"/32"))
 		s.check(s.lab.Host(director).Sysctl("net.ipv4.ping_group_range", "0 0"))
-	}
-	for n := range clientsPerStep {
-		s.check(s.lab.Host("client").AddAddress("eth0", failingClient(n).String()+"/24"))
 	}
 	s.writeFiles()
 	s.start("k1", keepalived, "-n", "-l", "-C", "-f", filepath.Join(s.dir, "k1.conf"), "-p", filepath.Join(s.dir, "k1.pid"))
