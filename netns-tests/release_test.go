@@ -70,6 +70,9 @@ func buildReleases(dir string) {
 	if selected("TestConnectionsOfRemovedServers") {
 		commits = append(commits, heldRelease)
 	}
+	if selected("TestStickyClientsStay") {
+		commits = append(commits, quiescentRelease)
+	}
 	if selected("TestSyncInMixedPair") {
 		commits = append(commits, lastRelease)
 	}
