@@ -83,7 +83,7 @@ func hmacKey(d *decoder, s *syntax.Stmt) {
 		return
 	}
 	k := HMACKey{Pos: w.Pos, ID: int(id)}
-	if strings.Trim(w.Text, "*") == "" {
+	if isMask(w.Text) {
 		d.masked(w.Pos, "key")
 		return
 	}

@@ -436,7 +436,7 @@ func setWebhook(d *decoder, s *syntax.Stmt) {
 		return
 	}
 	h := Webhook{Kind: kind.Text, Severity: SeverityWarning, Pos: s.Pos}
-	if strings.Trim(to.Text, "*") == "" {
+	if isMask(to.Text) {
 		d.masked(to.Pos, s.Keyword())
 		return
 	}
@@ -462,7 +462,7 @@ func setWebhook(d *decoder, s *syntax.Stmt) {
 		case !ok:
 			return
 		case s.Words[k].Text == "secret":
-			if h.Secret = v.Text; strings.Trim(v.Text, "*") == "" {
+			if h.Secret = v.Text; isMask(v.Text) {
 				d.masked(v.Pos, s.Keyword())
 				return
 			}

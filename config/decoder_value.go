@@ -275,7 +275,7 @@ func password(field textOf) setter {
 			put(d, s, field(d), w.Text, w.Pos)
 		}
 		d.secret(s)
-		if f := field(d); f.V != "" && strings.Trim(f.V, "*") == "" {
+		if f := field(d); f.V != "" && isMask(f.V) {
 			d.masked(f.Pos, s.Keyword())
 		}
 	}

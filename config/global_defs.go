@@ -259,7 +259,7 @@ func smtpAuth(d *decoder, s *syntax.Stmt) {
 		return
 	}
 	d.secret(s)
-	if strings.Trim(pass.Text, "*") == "" {
+	if isMask(pass.Text) {
 		d.masked(pass.Pos, s.Keyword())
 	}
 	put(d, s, &d.cfg.Global.SMTPUser, user.Text, user.Pos)

@@ -357,7 +357,7 @@ func httpHeader(d *decoder, s *syntax.Stmt) {
 			lex.Shorten(name))
 	case strings.ContainsFunc(value, unicode.IsControl):
 		bad("remove the control character", "the value of %s has a control character", name)
-	case value == Stars:
+	case strings.HasPrefix(value, Stars) && isMask(value):
 		d.masked(at, "http_header")
 	default:
 		d.check.Headers = append(d.check.Headers, Header{name, value})

@@ -19,6 +19,8 @@ func TestSecretsAreNotShown(t *testing.T) {
 		"variable":       "$P=s3cr3t\n" + strings.Replace(inst, "%", "auth_pass $P", 1),
 		"braces":         "@d1 $P = s3cr3t\n" + strings.Replace(inst, "%", "auth_pass ${P}", 1),
 		"by its name":    "$DBPASS=s3cr3t\n",
+		"unused":         "$OLDCMD=/x -ps3cr3t\n$OLD=s3cr3t\n# $X=s3cr3t\n# router_id $OLD\n",
+		"used by unused": "$A=s3cr3t\n$OLD=$A\n$B=s3cr3t\n$C= \\\n x $B \\\n s3cr3t\n$D=s3cr3t$E\n$E=$D\n",
 		"two variables":  "$Q=s3cr3t\n$P=${Q}\n" + strings.Replace(inst, "%", "auth_pass ${P}", 1),
 		"variable block": "$P=auth_pass s3cr3t\n" + strings.Replace(inst, "%", "$P", 1),
 		"multi-line":     "$P= \\\n auth_type PASS \\\n auth_pass s3cr3t\n" + strings.Replace(inst, "%", "$P", 1),
@@ -36,6 +38,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 			strings.Repeat("s3cr3t", 6)+"\n active_key 1\n }\n authentication {", 1),
 		"mail":           "global_defs {\n smtp_auth lb s3cr3t\n}\n",
 		"webhook":        "cluster {\n webhook slack https://hooks.example/s3cr3t severity info\n}\n",
+		"severity first": "cluster {\n webhook feishu https://f.example/x severity info secret s3cr3t\n}\n",
 		"its secret":     "cluster { webhook feishu https://f.example/x secret s3cr3t }\n",
 		"its variable":   "$U=https://hooks.example/s3cr3t\ncluster {\n webhook slack $U\n}\n",
 		"wrong webhook":  "cluster {\n webhook https://hooks.example/s3cr3t\n webhook slack s3cr3t\n}\n",
@@ -160,6 +163,15 @@ func TestMaskedTextIsRefused(t *testing.T) {
 	shown := MaskSecrets(Files{"k": strings.Replace(text, Stars, "abcd", 1)})["k"]
 	if _, ds := Parse("k", Files{"k": shown}, Options{}); !ds.HasErrors() {
 		t.Errorf("masked text is accepted:\n%s", shown)
+	}
+	for _, text := range []string{text, "SSL {\n password " + Stars + "\n}\n",
+		"global_defs {\n smtp_auth lb " + Stars + "\n}\n",
+		"cluster {\n webhook json " + Stars + "\n}\n", header("X " + Stars), page("/x?" + Stars),
+		strings.Replace(text, "authentication {\n auth_type PASS\n auth_pass", "auth_hmac {\n key 1", 1)} {
+		_, ds := Parse("k", Files{"k": strings.Replace(text, Stars, Stars+"-1-0a9f", 1)}, Options{})
+		if !strings.Contains(ds.Text(nil), "[masked-secret]") {
+			t.Errorf("a tagged mask is accepted:\n%s", text)
+		}
 	}
 	parts := strings.Replace(page("/x?token="+Stars), " HTTP_GET {", " notify_up \"/x -p"+Stars+
 		"\"\n HTTP_GET {", 1)

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -15,7 +16,19 @@ import (
 // CodeMasked is the code of a diagnostic about Stars in place of a secret.
 const CodeMasked = diag.CodeMasked
 
-const realValue = "write the real value, which an admin can print with clusterctl get --show-secrets"
+const realValue = "replace the mask in this line with all of the text that it hides, which an admin can print with " +
+	"clusterctl get --show-secrets"
+
+// TagMasks returns masked files for editing: masks that RestoreSecrets could not tell apart get a tag, which says nothing
+// about their secrets.
+func TagMasks(files Files) Files {
+	if !HasMasks(files) {
+		return files
+	}
+	return redact.Tag(files)
+}
+
+func isMask(value string) bool { return redact.IsMask(value) }
 
 // HasMasks reports whether any of the files has Stars.
 func HasMasks(files Files) bool {
@@ -29,8 +42,7 @@ func Unmask(shown Files, main string, from Files) Files {
 	if !HasMasks(shown) {
 		return shown
 	}
-	out, _ := redact.Restore(shown, match(shown, main, from), "")
-	return out
+	return redact.Replace(shown, match(shown, main, from), func(m *redact.Mask) string { return m.Secret })
 }
 
 // match compares a single file with the inlined configuration, which is what clusterctl get prints.
@@ -51,12 +63,12 @@ func RestoreSecrets(main string, pushed Files, storedMain string, stored Files, 
 		sink.Errorf(at, CodeMasked, "", hint, format, args...)
 	}
 	masks := match(pushed, storedMain, stored)
-	files, exposed := redact.Restore(pushed, masks, "")
+	files, exposed := redact.Restore(pushed, masks)
 	for _, m := range masks {
 		at, text := At(m.File, m.Line+1, m.Offset+1), lex.Shorten(redact.Text(m.Statement))
 		switch {
 		case m.Secret == "":
-			refuse(at, "undo the change to this line or its block, or "+realValue,
+			refuse(at, "edit a new copy from clusterctl get, and keep this line and its block as they are; or "+realValue,
 				"the mask in `%s` matches no single value that is stored for this place", text)
 		case len(redact.Masks(m.Secret)) > 0:
 			refuse(at, "write the real value; an earlier generation may have it: clusterctl get --show-secrets --gen N",
@@ -69,8 +81,9 @@ func RestoreSecrets(main string, pushed Files, storedMain string, stored Files, 
 		return files, sink.Close()
 	}
 	mark := unusedMark(pushed)
-	markedPush, _ := redact.Restore(pushed, masks, mark)
-	markedStore := redact.Mark(stored, mark)
+	markWords := marker(mark, stored)
+	markedPush := redact.Replace(pushed, masks, func(m *redact.Mask) string { return markWords(m.Secret) })
+	markedStore := redact.Mark(stored, markWords)
 	directors = append(slices.Clone(directors), "")
 	for i := 0; i < min(len(directors), maxReaders); i++ {
 		opt := Options{ConfigID: directors[i]}
@@ -100,6 +113,26 @@ func unusedMark(files Files) string {
 	all := strings.Join(slices.Collect(maps.Values(files)), "")
 	const marks = "`^%+|"
 	return string(marks[max(0, strings.IndexFunc(marks, func(r rune) bool { return !strings.ContainsRune(all, r) }))])
+}
+
+// marker returns a function that puts mark before each word of a secret. The name of a variable that stored defines gets
+// none: its value has its own marks, unless the pusher has replaced it.
+func marker(mark string, stored Files) func(secret string) string {
+	isVariable := map[string]bool{}
+	definition, word := regexp.MustCompile(`\$(\w+)=`), regexp.MustCompile(`(\$\{\w+\}|[^\s,{}"#!])+`)
+	for _, text := range stored {
+		for _, m := range definition.FindAllStringSubmatch(text, -1) {
+			isVariable["$"+m[1]], isVariable["${"+m[1]+"}"] = true, true
+		}
+	}
+	return func(secret string) string {
+		return word.ReplaceAllStringFunc(secret, func(w string) string {
+			if isVariable[w] {
+				return w
+			}
+			return mark + w
+		})
+	}
 }
 
 // secretUses describes each statement, condition and parser message in which a director finds mark. named are the

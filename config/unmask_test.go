@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -52,6 +53,8 @@ func TestArgumentsAreNotShown(t *testing.T) {
 
 const storedSecrets = `$T=s3cr3t1
 $DIR=/etc/keepalived
+$PW=s3cr3tE
+$OLD=s3cr3tF
 global_defs {
     smtp_server 10.0.0.25
     smtp_auth lb s3cr3t2
@@ -59,12 +62,14 @@ global_defs {
 cluster {
     webhook slack https://h.example/s3cr3t3
     webhook slack https://h.example/s3cr3t4
+    webhook json https://h.example/s3cr3tG severity info
+    webhook json https://h.example/s3cr3tH severity critical
     fence on
 }
 vrrp_instance A {
     priority 100
     authentication { auth_pass s3cr3t5 }
-    notify_master "${DIR}/move.sh --token $T" root
+    notify_master "${DIR}/move.sh --token ${T}" root
     @d1 notify_fault "/x s3cr3t6"
     @d2 notify_fault "/x s3cr3t7"
     # notify_stop "/x s3cr3t8"
@@ -72,7 +77,10 @@ vrrp_instance A {
 }
 vrrp_instance B {
     notify_master "${DIR}/move.sh s3cr3tA"
+    notify_fault "/x ${PW}"
 }
+# ********
+# ********
 # ******** services ********
 include services.conf
 `
@@ -96,7 +104,12 @@ const storedServices = `virtual_server 10.0.0.1 80 {
 func TestRestoreSecrets(t *testing.T) {
 	stored := Files{"k": storedSecrets, "services.conf": storedServices}
 	plain, _ := Inline("k", stored)
-	masked, _ := Inline("k", MaskSecrets(stored))
+	untagged, _ := Inline("k", MaskSecrets(stored))
+	masked := TagMasks(Files{"f": untagged})["f"]
+	set := func(pattern, to string) func(string) string {
+		return func(text string) string { return regexp.MustCompile(pattern).ReplaceAllString(text, to) }
+	}
+	removeTwin := set(`(    webhook slack.*\n)(    webhook slack)`, "$2")
 	replace := func(pairs ...string) func(string) string { return strings.NewReplacer(pairs...).Replace }
 	// lines passes the text from the line with from to the line before the one with to through edit.
 	lines := func(from, to string, edit func(before, part, after string) string) func(string) string {
@@ -129,6 +142,12 @@ func TestRestoreSecrets(t *testing.T) {
 		"server removed":     lines("10.0.0.2 ", "10.0.0.3", remove),
 		"server commented":   lines("10.0.0.2 ", "10.0.0.3", commentOut),
 		"old line removed":   lines("# notify_stop", "at the end", remove),
+		"first twin removed": removeTwin,
+		"both twins changed": replace("status_code 20", "status_code 30"),
+		"webhook removed":    set(`.* severity info\n`, ""),
+		"webhook replaced":   set(`\S+ severity info`, "https://mine.example/ severity warning"),
+		"variable replaced":  set(`PW=.*`, "PW=mine"),
+		"variable left over": lines("${DIR}/move.sh", "@d1", remove),
 		"line commented":     replace("@d1 notify_fault", "# @d1 notify_fault"),
 	} {
 		got, ds := RestoreSecrets("f", Files{"f": edit(masked)}, "k", stored, []string{"d1"})
@@ -155,16 +174,26 @@ func TestRestoreSecrets(t *testing.T) {
 		"a file name":           replace("fence on", "include $T"),
 		"a condition":           replace("fence on", "$C=@$T fence on\n$C"),
 		"a line as a variable":  replace(`    @d1 notify_fault`, "$X= \\\n@d1 notify_fault", "    @d2", "foo {\n$X\n}\n@d2"),
-		"an unmasked variable":  lines("${DIR}/move.sh", "@d1", remove),
+		"an unused variable":    replace("fence on", "fence $OLD"),
+		"as an argument":        replace("priority 100", `notify_backup "/leak $OLD "`),
+		"a variable beside one": set(`\$T=.*`, "$$T=mine"),
+		"old in place of new":   set(`# (notify_stop.*\n).*\n`, "$1"),
 		"an old line uncovered": replace(`# notify_stop`, `notify_stop`),
 		"old and new swapped":   replace("# notify_stop", "notify_stop", "    notify_stop", "# notify_stop"),
-		"one of twins removed":  func(s string) string { return strings.Replace(s, "    webhook slack ********\n", "", 1) },
-		"both twins changed":    replace("status_code 20", "status_code 30"),
+		"untagged twin removed": func(string) string { return removeTwin(untagged) },
+		"untagged old for new":  func(string) string { return set(`# (notify_stop.*\n).*\n`, "$1")(untagged) },
+		"untagged twins moved":  func(string) string { return swapURLs(untagged) },
 	} {
 		_, ds := RestoreSecrets("f", Files{"f": edit(masked)}, "k", stored, []string{"d1"})
 		if text := ds.Text(nil); !ds.HasErrors() || ds[0].Line == 0 || ds[0].Hint == "" || strings.Contains(text, "s3cr3t") {
 			t.Errorf("%s: %q", name, text)
 		}
+	}
+	if got, ds := RestoreSecrets("f", Files{"f": untagged}, "k", stored, nil); len(ds) > 0 || got["f"] != plain {
+		t.Errorf("without tags: %s\n%s", ds.Text(nil), got)
+	}
+	if _, ds := RestoreSecrets("f", Files{"f": swapURLs(masked)}, "f", Files{"f": swapURLs(plain)}, nil); !ds.HasErrors() {
+		t.Error("tags still match after their lines have changed places")
 	}
 	damaged := Files{"k": "vrrp_script s {\n script \"/x --token ********\"\n}\n"}
 	if _, ds := Parse("k", damaged, Options{}); ds.HasErrors() {

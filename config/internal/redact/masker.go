@@ -1,8 +1,10 @@
 package redact
 
 import (
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"quorate/config/internal/lex"
 	"quorate/config/internal/schema"
@@ -11,18 +13,21 @@ import (
 
 // Masker finds the secrets in consecutive lines of a file. It hides everything after a keyword that
 // takes a secret, including the comment, because a password may contain # or !. It also hides the
-// arguments of every command. The zero value starts at the top level.
+// arguments of every command, and the value of every variable that is not known to be readable. The zero value starts
+// at the top level.
 type Masker struct {
 	vars      variables
 	learning  bool // Line adds to vars.programs
 	depth     int  // braces opened since a block of secrets began
 	continued bool // the next line continues the value of a secret variable, or a command
+	unused    bool // that variable is hidden only because no readable place uses it
 }
 
 // Span is a byte range of a line.
 type Span struct {
 	From, To  int
-	arguments bool // of a command
+	arguments bool // of a command, or other text whose ordinary words are no secrets
+	unused    bool // see Masker
 }
 
 // Line returns the secrets in the next line.
@@ -33,6 +38,7 @@ func (m *Masker) Line(text string) []Span {
 		l.hide(0, len(l.text))
 		return l.out
 	}
+	m.unused = false
 	for i := 0; i < len(l.text); {
 		if !l.known && isQuotedCommand(l.text[i:]) { // in a comment, in a variable, or after an unknown keyword
 			i = l.command(i)
@@ -112,11 +118,12 @@ func (l *lineMasker) prefix(i, next int) (after int, ok bool) {
 			return i + n + 1, true
 		}
 	case '$':
+		isSecret := l.vars.secrets[word[1:]] || isSecretName(word)
 		switch {
 		case !strings.HasPrefix(strings.TrimLeft(l.text[next:], lex.Blanks), "="):
 			return 0, false
-		case l.vars.secrets[word[1:]] || isSecretName(word):
-			l.inVariable = true
+		case isSecret || !l.vars.readable[word[1:]]:
+			l.inVariable, l.unused = true, !isSecret
 			l.hide(next, len(l.text))
 			return len(l.text), true
 		case l.vars.programs[word[1:]]:
@@ -171,7 +178,12 @@ func (l *lineMasker) word(i, next int) int {
 			from = first
 		}
 		next = restOf(l.text, next, l.comment)
-		l.hide(min(from, next), next)
+		from = min(from, next)
+		if at := severity().FindStringIndex(l.text[from:next]); at != nil && name == "webhook" {
+			l.hide(from, from+at[0])
+			from += at[1]
+		}
+		l.hide(from, next)
 	case l.auth == 1 && slices.Contains([]string{"PASS", "AH", "NONE"},
 		strings.ToUpper(strings.Trim(word, ";,'"))): // stays visible, so that a message about "PASS;" makes sense
 	case isAuthPass(name), l.auth > 0, l.isPassword(word, l.text[rest:]),
@@ -204,6 +216,11 @@ func (l *lineMasker) word(i, next int) int {
 	}
 	return next
 }
+
+// severity matches the option of a webhook that stays visible.
+var severity = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\sseverity\s+(info|warning|critical)(\s|$)`)
+})
 
 // isURL reports whether a word has a part that hideInURL hides.
 func isURL(word string) bool {
@@ -247,7 +264,7 @@ func (l *lineMasker) hide(from, to int) {
 		to--
 	}
 	if from < to {
-		l.out = append(l.out, Span{From: from, To: to})
+		l.out = append(l.out, Span{From: from, To: to, arguments: l.unused, unused: l.unused})
 	}
 }
 

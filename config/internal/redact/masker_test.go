@@ -16,9 +16,15 @@ func TestOrdinaryLinesAreShown(t *testing.T) {
 		"notify_master /usr/bin/bypass # on", "path /login", "# notify the team first", "# script that checks nginx",
 		"virtual_server 2001:db8::1 80 {", "persistence_timeout 50", "vrrp_script chk_pass {", "auth_pass",
 		"track_script {", "include conf.d/?.conf", `regex "/a?b c"`, "# does it work? yes", "notify_fifo /run/x root",
-		"------", "# _-_-_-", "$BYPASS=1", "# see https://example.org/health"} {
+		"------", "# _-_-_-", "# see https://example.org/health"} {
 		if m := (Masker{}); len(m.Line(line)) > 0 {
 			t.Errorf("%q becomes %q", line, Hide(line, (&Masker{}).Line(line)))
+		}
+	}
+	for _, text := range []string{"$BYPASS=1\nweight $BYPASS", "$A=1\n# $A=2\n$B=${A}0\n$OLD=" + Stars + "\nweight $B",
+		"$IF=eth0\n$B= \\\n interface $IF\n$B", "webhook json " + Stars + " severity info " + Stars} {
+		if got := Files(map[string]string{"k": text})["k"]; got != text {
+			t.Errorf("%q becomes %q", text, got)
 		}
 	}
 	schema.EachRow(func(f []string) {

@@ -11,7 +11,8 @@ import (
 )
 
 // Files returns the files with Stars in place of every secret: the text after keywords that take one,
-// the arguments of commands, both also in comments, and the values of the variables used there.
+// the arguments of commands, both also in comments, and the value of every variable, unless it is used, and only in
+// readable places.
 func Files(files source.Files) source.Files {
 	out, vars := make(source.Files, len(files)), variablesOf(files)
 	for name, text := range files {
@@ -65,23 +66,28 @@ func Secrets(files source.Files) (out []string) {
 	return slices.Compact(out)
 }
 
-// variables are the names of those that are used in a secret, and in the program of a command.
-type variables struct{ secrets, programs map[string]bool }
+// variables are the names of those that are used in a secret, in the program of a command, and in code that is shown.
+type variables struct{ secrets, programs, readable map[string]bool }
 
 // variablesOf finds such uses, direct or through other variables.
 func variablesOf(files source.Files) variables {
-	vars := variables{map[string]bool{}, map[string]bool{}}
-	for known := -1; known != len(vars.secrets)+len(vars.programs); {
-		known = len(vars.secrets) + len(vars.programs)
+	vars := variables{map[string]bool{}, map[string]bool{}, map[string]bool{}}
+	for known := -1; known != len(vars.secrets)+len(vars.programs)+len(vars.readable); {
+		known = len(vars.secrets) + len(vars.programs) + len(vars.readable)
 		for _, text := range files {
 			if !strings.Contains(text, "$") {
 				continue
 			}
 			m := Masker{vars: vars, learning: true} // not a Scanner: vars changes
 			for line := range strings.Lines(text) {
-				for _, s := range m.Line(line) {
-					usedVariables(line[s.From:s.To], vars.secrets)
+				spans := m.Line(line)
+				for _, s := range spans {
+					if !s.unused {
+						usedVariables(line[s.From:s.To], vars.secrets)
+					}
 				}
+				shown := Hide(line, spans)
+				usedVariables(shown[:lex.CommentStart(shown)], vars.readable)
 			}
 		}
 	}
@@ -102,14 +108,14 @@ func maskText(text string, vars variables) string {
 	return b.String()
 }
 
-// usedVariables adds the names of the variables in text.
+// usedVariables adds the names of the variables that text uses. A definition is no use.
 func usedVariables(text string, names map[string]bool) {
 	for i := range len(text) {
 		if text[i] != '$' {
 			continue
 		}
 		rest := strings.TrimPrefix(text[i+1:], "{")
-		if n := lex.NameLen(rest); n > 0 {
+		if n := lex.NameLen(rest); n > 0 && !strings.HasPrefix(strings.TrimLeft(rest[n:], lex.Blanks), "=") {
 			names[rest[:n]] = true
 		}
 	}
