@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"quorate/api"
+	"quorate/cluster"
 	"quorate/internal/harness/testenv"
 )
 
@@ -178,6 +179,10 @@ func TestPushOfWhatGetPrinted(t *testing.T) {
 	if text := get(); strings.Count(text, "# made from") != 1 ||
 		!strings.Contains(text, "# made from generation 4 (") {
 		t.Errorf("got\n%s", text)
+	}
+	g := cluster.Generation{Number: 9, Main: "k", Files: map[string]string{"k": "# made from generation 2\n" + get()}}
+	if text := api.WithOrigin(g); strings.Count(text, "# made from") != 1 || !strings.Contains(text, "generation 9 (") {
+		t.Errorf("without a hash, and with old comments, got\n%s", text)
 	}
 	want("got again", 4, "unchanged")(push("/b.conf", get()))
 	want("got again and edited", 5, "active")(push("/b.conf", one(get(), "10.0.0.5")))

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"regexp"
@@ -13,14 +15,23 @@ import (
 // origin is the generation that a file was made from, as the comment says that clusterctl get adds.
 type origin struct {
 	Number int64
-	Hash   string // the first digits, as clusterctl history shows them
+	Hash   string // the first digits of its hash, as clusterctl history shows them, or of its publicHash
 }
+
+// Matches reports whether g is the generation that the comment names, and not another cluster's with that number.
+func (o origin) Matches(g cluster.Generation) bool {
+	return strings.HasPrefix(g.Hash, o.Hash) || strings.HasPrefix(publicHash(g), o.Hash)
+}
+
+// publicHash identifies a generation for users who do not get its hash, with which they could test guessed passwords.
+func publicHash(g cluster.Generation) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(g.ID))) }
 
 const originHash = 10
 
 const originWords = "# made from generation "
 
-var originLine = regexp.MustCompile(`(?m)^[ \t]*# made from generation ([0-9]{1,18}) \(([0-9a-f]{10})\).*$`)
+// originLine also matches what WithoutOrigin leaves of the comment.
+var originLine = regexp.MustCompile(`(?m)^[ \t]*# made from generation ([0-9]{1,18})(?: \(([0-9a-f]{10})\).*|\r?)$\n?`)
 
 // cutAtOrigin splits text before the first line that may match originLine. That is usually the last
 // line, and the pattern is slow on megabytes.
@@ -34,29 +45,26 @@ func cutAtOrigin(text string) (before, rest string) {
 }
 
 // WithOrigin returns the main file of g with a comment by which a later push knows what the file
-// was made from. It takes the place of an older one. A new one is the last line, so that the
+// was made from. It takes the place of all older ones. A new one is the last line, so that the
 // numbers of the others stay those that logs and findings name.
 func WithOrigin(g cluster.Generation) string {
 	text := g.Files[g.Main]
-	if g.Hash == "" { // only an admin gets the hash
-		return text
-	}
-	line := fmt.Sprintf("# made from generation %d (%.*s); clusterctl push reads this line", g.Number,
-		originHash, g.Hash)
-	if originLine.MatchString(text) {
-		return originLine.ReplaceAllLiteralString(text, line)
+	line := fmt.Sprintf("# made from generation %d (%.*s); clusterctl push reads this line\n", g.Number,
+		originHash, cmp.Or(g.Hash, publicHash(g)))
+	if at := originLine.FindStringIndex(text); at != nil {
+		return text[:at[0]] + line + originLine.ReplaceAllLiteralString(text[at[1]:], "")
 	}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
-	return text + line + "\n"
+	return text + line
 }
 
 // WithoutOrigin takes the hashes out of such comments.
 func WithoutOrigin(files map[string]string) map[string]string {
 	out := make(map[string]string, len(files))
 	for name, text := range files {
-		out[name] = originLine.ReplaceAllString(text, "# made from generation $1")
+		out[name] = originLine.ReplaceAllString(text, "# made from generation $1\n")
 	}
 	return out
 }
@@ -66,7 +74,7 @@ func WithoutOrigin(files map[string]string) map[string]string {
 func OriginOf(text string) (o origin, ok bool) {
 	_, text = cutAtOrigin(text)
 	for _, m := range originLine.FindAllStringSubmatch(text, -1) {
-		if n, err := strconv.ParseInt(m[1], 10, 64); err == nil && n > 0 && (!ok || n < o.Number) {
+		if n, err := strconv.ParseInt(m[1], 10, 64); err == nil && n > 0 && m[2] != "" && (!ok || n < o.Number) {
 			o, ok = origin{Number: n, Hash: m[2]}, true
 		}
 	}

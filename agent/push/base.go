@@ -100,7 +100,7 @@ func (p *push) knows() (n int64, how string, foreign bool) {
 	n = -1
 	if o, ok := api.OriginOf(p.req.Files[p.req.Main]); ok && o.Number <= active.Number {
 		// Another cluster's generation of that number has another hash, and says nothing here.
-		if g, err := all.Head(o.Number); err == nil && strings.HasPrefix(g.Hash, o.Hash) {
+		if g, err := all.Head(o.Number); err == nil && o.Matches(g) {
 			n, how = o.Number, "was made from generation %d"
 		}
 	}
