@@ -121,8 +121,11 @@ func (s *Status) blame(p *Problem, c claim, cs []claim) {
 		p.Cause = Cause{Director: c.node, Subject: c.in.Failing[0], Reasons: []problem.Reason{problem.CheckFailed}}
 		p.Todo = fmt.Sprintf("fix the cause on %s; for the history: clusterctl events %s", c.node,
 			shellescape.Quote(c.in.Failing[0]))
-		if t := c.failingCheck(); t.Kind == "script" && t.Check == "" {
-			p.Todo += "; for the script's output, as root there: clusterctl probe " + shellescape.Quote(t.Name)
+		isProgram := func(t node.TrackerStatus) bool {
+			return t.Name == p.Cause.Subject && t.Kind == "script" && t.Check == ""
+		}
+		if slices.ContainsFunc(c.by.director().Trackers, isProgram) {
+			p.Todo += "; for the script's output, as root there: clusterctl probe " + shellescape.Quote(p.Cause.Subject)
 		}
 	default:
 		p.Todo = "fix the cause on " + c.node

@@ -82,6 +82,18 @@ inst d3 VI_1 BACKUP prio=100 heard=10.0.0.1`)
 	}
 }
 
+func TestRemedyNamesOneScript(t *testing.T) {
+	list := reports(t, "node d1\ninst d1 VI_1 FAULT prio=150")
+	in := &list[0].Status.Instances[0]
+	in.Reason, in.Failing = "track-failed", []string{"d", "blk"}
+	list[0].Status.Trackers = []node.TrackerStatus{{Name: "blk", Kind: "script", Health: "bad"},
+		{Name: "d", Kind: "script", Health: "bad"}}
+	todo := health.Merge("d1", list, apitest.Now).Problems[0].Todo
+	if !strings.Contains(todo, "clusterctl events d;") || !strings.HasSuffix(todo, "clusterctl probe d") {
+		t.Error(todo)
+	}
+}
+
 // NEXT IN LINE is about planned moves, so status says when a failure would choose a director that cannot serve.
 func TestUnfitSuccessor(t *testing.T) {
 	list := reports(t, `node d1

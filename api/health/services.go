@@ -160,6 +160,9 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	byOrder := sv.lostByOrder()
 	remedies := []Remedy{{Command: []string{"clusterctl", "why", cmp.Or(sv.firstDown(), sv.Service)}}}
 	todo := "check the real servers; for the history: " + shellescape.QuoteCommand(remedies[0].Command)
+	if server := sv.firstDown(); server != "" {
+		todo += "; to run the checks, as root on a director: clusterctl probe " + shellescape.Quote(server)
+	}
 	var out []string
 	n := sv.Total - sv.Up
 	if byOrder {

@@ -23,3 +23,13 @@ func TestQuorumLostByDrainOfLargeService(t *testing.T) {
 		t.Errorf("got %+v", s.Problems)
 	}
 }
+
+// Only probe shows the output of a MISC_CHECK.
+func TestRemedyForServerNamesProbe(t *testing.T) {
+	var s Status
+	s.judgeService(ServiceStatus{ServiceStatus: node.ServiceStatus{Service: "web", Total: 1,
+		Servers: []node.RealServerStatus{{Server: "10.0.0.9:80"}}}}, nil)
+	if len(s.Problems) != 1 || !strings.HasSuffix(s.Problems[0].Todo, "clusterctl probe 10.0.0.9") {
+		t.Errorf("got %+v", s.Problems)
+	}
+}
