@@ -80,4 +80,13 @@ func TestProbe(t *testing.T) {
 			t.Errorf("probe %s: exit code %d, want %d", args, code, wantCode)
 		}
 	}
+	const script = "vrrp_script chk {\n script /bin/false\n}\n"
+	for text, want := range map[string]string{script: "vrrp_script chk  FAILED", script + text: "clusterctl probe chk"} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if out, code := run("probe", "-f", file); code != 1 || !strings.Contains(out, want) {
+			t.Errorf("exit code %d, want 1 and %q:\n%s", code, want, out)
+		}
+	}
 }

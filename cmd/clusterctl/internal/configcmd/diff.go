@@ -156,10 +156,12 @@ func unmasked(old, now input.Config, director string) [2]input.Config {
 	}
 	read := &config.Recorder{Source: now.Source}
 	config.Parse(now.Main, read, config.Options{ConfigID: director, Outline: true})
+	files := config.Unmask(read.Files, old.Main, g)
+	if config.HasMasks(read.Files) {
+		now = input.New(now.Name, now.Main, files).Beside(old)
+	}
 	if config.HasMasks(g) {
-		old = input.New(old.Name, old.Main, config.Unmask(g, now.Main, read.Files)).Beside(now)
-	} else if config.HasMasks(read.Files) {
-		now = input.New(now.Name, now.Main, config.Unmask(read.Files, old.Main, g)).Beside(old)
+		old = input.New(old.Name, old.Main, config.Unmask(g, now.Main, files)).Beside(now)
 	}
 	return [2]input.Config{old, now}
 }

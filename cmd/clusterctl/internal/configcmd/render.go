@@ -252,8 +252,9 @@ func Get(c *cli.Session) *cobra.Command {
 comment records the generation, so that push can detect conflicting changes in
 an edited copy.
 
-Passwords, keys, the arguments of commands and the queries of paths are masked.
-You can edit and push the masked text: push puts the stored values back. Root
+Passwords, keys, the arguments of commands, the queries of paths and unused
+variables are masked. You can edit and push the masked text: push puts the
+stored values back. Keep the tag that follows the masks of similar lines. Root
 and users with the admin role can print the secrets with --show-secrets.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
@@ -287,10 +288,14 @@ and users with the admin role can print the secrets with --show-secrets.`,
 			if !secrets {
 				g.Files = config.MaskSecrets(g.Files)
 			}
+			if text, ok := config.Inline(g.Main, config.Files(g.Files)); ok && c.Output == "table" {
+				g.Files = config.Files{g.Main: text}
+			}
+			g.Files = config.TagMasks(g.Files)
 			g.Files[g.Main] = api.WithOrigin(g.Generation)
 			return c.Print(g, func(w io.Writer) {
-				if text, ok := config.Inline(g.Main, config.Files(g.Files)); ok {
-					_, _ = io.WriteString(w, text)
+				if len(g.Files) == 1 {
+					_, _ = io.WriteString(w, g.Files[g.Main])
 					return
 				}
 				console.Say(c.Err, "! this output contains several files, because the includes differ per "+

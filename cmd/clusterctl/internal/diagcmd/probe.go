@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
 	"quorate/api"
@@ -51,14 +52,15 @@ func Probe(c *cli.Session) *cobra.Command {
 		Use: "probe [SERVER|SCRIPT...]", Short: "run health checks once and show the results",
 		Long: `Run health checks once from this host, for all real servers or only for those
 given, such as 10.0.0.11 or 10.0.0.11:80. Give the name of a vrrp_script to
-run that. The checks come from the active configuration unless you give -f. The
-results do not affect clusterd or IPVS.
+run that. If there are no real servers, probe runs every vrrp_script. The checks
+come from the active configuration unless you give -f. The results do not affect
+clusterd or IPVS.
 
 probe prints the output of the scripts that it runs, which clusterd discards.
 Without -f, only root can run them, and they get the user, the environment and
 the directory that they have under clusterd.
 
-The exit code is 0 if all checks pass, and 1 if any check fails.`,
+The exit code is 0 if all checks that were run pass, and 1 if any fails.`,
 		Example: "  clusterctl probe 192.0.2.81:80\n  clusterctl probe chk_nginx\n" +
 			"  clusterctl probe -f keepalived.conf          # before it is pushed",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -78,6 +80,10 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 			list, err := checksOf(cfg, args)
 			if err != nil {
 				return err
+			}
+			if len(args) == 0 && len(cfg.Scripts) > 0 && list[0].script == nil {
+				console.Say(c.Err, "! no vrrp_script is run unless you name it, as in: clusterctl probe %s\n",
+					shellescape.Quote(console.Clean(cfg.Scripts[0].Name)))
 			}
 			policy := statedir.Policy(cmp.Or(api.StateDirInUse(c.Socket), statedir.Default))
 			if file != "" {
@@ -125,7 +131,7 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 	return cmd
 }
 
-// checksOf lists the checks of the named real servers and scripts, or of all real servers.
+// checksOf lists the checks of the named real servers and scripts, or else of all real servers, or else of all scripts.
 func checksOf(cfg *config.Config, names []string) ([]*probeResult, error) {
 	used := make([]bool, len(names))
 	wanted := func(r *config.RealServer) bool {
@@ -155,6 +161,11 @@ func checksOf(cfg *config.Config, names []string) ([]*probeResult, error) {
 				p.Check, p.OK, p.Detail = "-", true, "has no health check, so it is always in service"
 				list = append(list, &p)
 			}
+		}
+	}
+	if len(names) == 0 && len(list) == 0 {
+		for _, s := range cfg.Scripts {
+			names = append(names, s.Name)
 		}
 	}
 	for k, n := range names {
