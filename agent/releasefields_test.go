@@ -52,21 +52,4 @@ func TestMissingAndCertificateInStatus(t *testing.T) {
 	if n := all.Nodes[0]; !slices.Equal(n.Missing, want) || !n.CertExpires.Equal(cert.NotAfter) || n.CertError != "" {
 		t.Errorf("status: missing %q, cert_expires %v, cert_error %q", n.Missing, n.CertExpires, n.CertError)
 	}
-	old, err := m.Status(t.Context()) //nolint:staticcheck // the deprecated method is under test
-	if err != nil || string(old.Verdict) != string(all.Verdict) || !slices.Equal(old.Nodes[0].Missing, want) {
-		t.Errorf("Client.Status: %+v, %v", old, err)
-	}
-}
-
-// Package api repeats these constants, because it cannot import the packages that they moved to.
-//
-//nolint:staticcheck // the deprecated names are under test
-func TestDeprecatedConstants(t *testing.T) {
-	old := []any{api.DefaultPort, api.KeyCluster, api.KeyTokens, api.TokenLife,
-		health.Verdict(api.Healthy), health.Verdict(api.Degraded), health.Verdict(api.Critical)}
-	now := []any{identity.DefaultPort, identity.KeyCluster, identity.KeyTokens, identity.TokenLife,
-		health.Healthy, health.Degraded, health.Critical}
-	if !slices.Equal(old, now) {
-		t.Errorf("api has %v, want %v", old, now)
-	}
 }

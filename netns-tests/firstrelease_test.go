@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorate/node/host/notify"
+	"quorate/internal/program/scriptpolicy"
 )
 
 // Three directors of 506b534 are upgraded by stopping and starting them. The first one waits among
@@ -153,7 +153,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := owner.Uid
-	if notify.InUserNamespace() { // the cluster worker does not change its user there
+	if scriptpolicy.InUserNamespace() { // the cluster worker does not change its user there
 		want = "0"
 	}
 	for _, name := range []string{"node.json", "node.key", "raft", "generations/gen-1.json"} {

@@ -21,8 +21,8 @@ import (
 
 	"quorate/cluster"
 	"quorate/internal/harness/testenv"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/generations"
-	"quorate/node/host/notify"
 	"quorate/node/host/supervisor"
 )
 
@@ -189,7 +189,7 @@ func firstSuccess(tries ...error) error {
 func TestIntruder(t *testing.T) {
 	t.Parallel()
 	testenv.NeedRoot(t)
-	if notify.InUserNamespace() {
+	if scriptpolicy.InUserNamespace() {
 		t.Skip("only root can give a process another user")
 	}
 	doc, err := os.ReadFile("../docs/reference/api.md")

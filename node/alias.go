@@ -218,11 +218,6 @@ func EventKinds() []EventKind {
 	return event.Kinds()
 }
 
-// PolicyLine calls [event.PolicyLine].
-func PolicyLine(why string) string {
-	return event.PolicyLine(why)
-}
-
 // Floating calls [event.Floating].
 func Floating(c *config.Config) (out []netip.Addr) {
 	return event.Floating(c)
@@ -419,7 +414,6 @@ type (
 	Recovered      = event.Recovered
 	Probation      = event.Probation
 	Held           = event.Held
-	Owned          = event.Owned
 	SyncDaemons    = event.SyncDaemons
 	Link           = event.Link
 	Watch          = event.Watch
@@ -455,7 +449,6 @@ type (
 const (
 	HeardEvery        = elector.HeardEvery
 	IfRemovedDirector = elector.IfRemovedDirector
-	LetIn             = elector.LetIn
 	LetThrough        = elector.LetThrough
 	OwnerLast         = elector.OwnerLast
 	AdvertSecret      = event.AdvertSecret
@@ -486,11 +479,6 @@ func HeartbeatLife(c *config.Config) time.Duration {
 	return elector.HeartbeatLife(c)
 }
 
-// FenceLife returns two fifths of a dead interval.
-//
-// Deprecated: the fence does not depend on dead_interval.
-func FenceLife(patience time.Duration) time.Duration { return patience * 2 / 5 }
-
 // Continuation calls [admission.Continuation].
 func Continuation(c *config.Instance, home []*config.Instance, in []*config.Instance) int {
 	return admission.Continuation(c, home, in)
@@ -520,18 +508,3 @@ func VirtualInterfaces(c *config.Config) []VMAC {
 func SocketOf(p vrrp.Packet) Socket {
 	return event.SocketOf(p)
 }
-
-// Former names.
-
-type (
-	// Deprecated: Use [PeerQuery].
-	AskWitnesses = PeerQuery
-	// Deprecated: Use [PeerReply].
-	Testimony = PeerReply
-	// Deprecated: Use [PingReply].
-	Echoed = PingReply
-	// Deprecated: Use [Tenure].
-	Reign = Tenure
-	// Deprecated: Use [ARPObservation].
-	Sighting = ARPObservation
-)

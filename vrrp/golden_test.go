@@ -165,6 +165,7 @@ func config(t *testing.T, d *datadriven.TestData, cfg *Config, args []datadriven
 
 func (g *golden) event(t *testing.T, d *datadriven.TestData, verb datadriven.CmdArg,
 	args []datadriven.CmdArg) Event {
+	limits := g.i.Limits()
 	switch verb.Key {
 	case "startup":
 		return Startup{Adopt: len(args) > 0 && args[0].Key == "adopt"}
@@ -195,29 +196,37 @@ func (g *golden) event(t *testing.T, d *datadriven.TestData, verb datadriven.Cmd
 		}
 		return ev
 	case "heeded":
-		return Heeded{By: netip.MustParseAddr("10.0.0.2"), Hears: len(args) == 0}
+		d := Delivery{Peer: netip.MustParseAddr("10.0.0.2")}
+		if len(args) > 0 {
+			d.Failure = "10.0.0.2 does not receive them"
+		}
+		return Constrain{limits, d}
 	case "clock":
 		return SetClock{Unix: duration(t, d, args[0].Key)}
 	case "mute":
-		return SetMute{Why: "operation not permitted"}
+		return Constrain{limits, Delivery{Failure: "operation not permitted"}}
 	case "unmute":
-		return SetMute{}
+		return Constrain{limits, Delivery{}}
 	case "silent":
 		if len(args) > 1 { // again
-			return Silent{Owner: netip.MustParseAddr(args[0].Key)}
+			return Constrain{limits, ShortenTimer{Master: netip.MustParseAddr(args[0].Key)}}
 		}
-		return Silent{Owner: netip.MustParseAddr(args[0].Key), For: 150 * time.Millisecond,
-			Skew: 100 * time.Millisecond}
+		return Constrain{limits, ShortenTimer{Master: netip.MustParseAddr(args[0].Key), For: 150 * time.Millisecond,
+			Skew: 100 * time.Millisecond}}
 	case "nopreempt":
-		return SetNoPreempt{Why: "connections are missing"}
+		limits.NoPreempt = "connections are missing"
+		return Constrain{Limits: limits}
 	case "preempt":
-		return SetNoPreempt{}
+		limits.NoPreempt = ""
+		return Constrain{Limits: limits}
 	case "leave":
-		return Leave{Why: "drained by alice"}
+		limits.Resign = "drained by alice"
+		return Constrain{Limits: limits}
 	case "stay":
-		return Leave{}
+		limits.Resign = ""
+		return Constrain{Limits: limits}
 	case "take":
-		return Take{Why: "failover by alice"}
+		return Constrain{limits, Claim{ReasonOrder, "failover by alice"}}
 	case "prio":
 		return SetPriority{Priority: uint8(number(t, d, args[0].Key)), Detail: "chk_nginx"}
 	case "alt":

@@ -258,8 +258,6 @@ func (i *Instance) Step(now time.Duration, ev Event) {
 		}
 	case Reconfigure:
 		i.reconfigure(e.Config, e.Keep)
-	default:
-		i.constrain(i.translate(ev))
 	}
 	i.runTimers()
 }

@@ -126,7 +126,9 @@ func anyEvent(t *rapid.T, i *Instance) Event {
 	case 6, 7:
 		return Tick{}
 	case 8:
-		return SetNoPreempt{Why: rapid.SampledFrom([]string{"", "why"}).Draw(t, "nopreempt for now")}
+		limits := i.Limits()
+		limits.NoPreempt = rapid.SampledFrom([]string{"", "why"}).Draw(t, "nopreempt for now")
+		return Constrain{Limits: limits}
 	}
 	cfg := i.Config()
 	prio := rapid.SampledFrom([]uint8{0, 1, 100, 101, 254, 255}).Draw(t, "their priority")

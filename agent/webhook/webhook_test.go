@@ -21,6 +21,7 @@ import (
 	"quorate/agent/alert"
 	"quorate/api/health"
 	"quorate/config"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/notify"
 )
 
@@ -131,7 +132,7 @@ func TestPolicyOfWebhooks(t *testing.T) {
 		}
 		asked = 0
 		_, err := Send(t.Context(), config.Webhook{Kind: "slack", URL: tt.url + "/s3cr3t"}, message(),
-			notify.NewPolicy(path))
+			scriptpolicy.New(path))
 		if (err == nil) != (tt.err == "") || (asked > 0) != (tt.err == "") ||
 			!strings.Contains(fmt.Sprint(err), tt.err) ||
 			strings.Contains(fmt.Sprint(err), "s3cr3t") {
@@ -156,7 +157,7 @@ func TestPolicyRefusesLocalAddresses(t *testing.T) {
 		addrs = append(addrs, netip.MustParsePrefix(a.String()).Addr())
 	}
 	for _, a := range addrs {
-		err := notify.NewPolicy(path).Reaches(a)
+		err := scriptpolicy.New(path).Reaches(a)
 		if f, ok := errors.AsType[*notify.Forbidden](err); !ok || f.Line != "connect "+a.String() {
 			t.Errorf("%v: %v", a, err)
 		}
@@ -186,7 +187,7 @@ func TestFile(t *testing.T) {
 	if err := os.WriteFile(policy, []byte("read /etc/keepalived/\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(config.Webhook{File: path}, notify.NewPolicy(policy)); err == nil {
+	if _, err := Open(config.Webhook{File: path}, scriptpolicy.New(policy)); err == nil {
 		t.Error("any file can be read")
 	}
 }
@@ -206,7 +207,7 @@ func TestJudge(t *testing.T) {
 }`}
 	c, _ := config.Parse("k", src, config.Options{})
 	var got []string
-	for _, d := range Judge(c, notify.NewPolicy(policy), "d1") {
+	for _, d := range Judge(c, scriptpolicy.New(policy), "d1") {
 		got = append(got, fmt.Sprintf("%d %s %s", d.Line, d.Code, d.Hint))
 	}
 	want := []string{"3 policy as root on d1, add this line to " + policy + ": connect example.com",

@@ -9,12 +9,7 @@ import (
 	"quorate/node/host/internal/query"
 )
 
-// Standalone identifies a clusterd that runs without a cluster.
-type Standalone = control.Standalone
-
 const (
-	// AskPath is the URL path at which a standalone clusterd accepts queries.
-	AskPath = control.AskPath
 	// LockName is the file in the run directory that a running clusterd keeps locked.
 	LockName = control.LockName
 )

@@ -17,14 +17,6 @@ type Want struct {
 	Leave []Thing
 }
 
-// Live has no effect.
-//
-// Deprecated: addresses are permanent.
-type Live struct {
-	Owner   *Owner
-	Seconds uint32
-}
-
 // Interface says which addresses an interface had before and which it has now. One that is wanted
 // and disappeared is added again, but not with no_track.
 type Interface struct {
@@ -44,7 +36,6 @@ type Look struct{}
 type Tick struct{}
 
 func (Want) event()      {}
-func (Live) event()      {}
 func (Interface) event() {}
 func (Failed) event()    {}
 func (Look) event()      {}

@@ -124,9 +124,6 @@ type Op struct {
 	// Foreign: another program has added the address that is to be removed. The host's own addresses may
 	// be its secondaries, and must stay.
 	Foreign bool
-	// Deprecated: addresses are permanent, so Life is always 0 and Lapsed always false.
-	Life   uint32
-	Lapsed bool
 }
 
 // String is the operation as a shell command.

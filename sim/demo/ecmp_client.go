@@ -16,14 +16,13 @@ import (
 	"quorate/internal/harness/poll"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
-	"quorate/sim/held"
 )
 
 const counterPeriod = 2200 * time.Millisecond // the kernel sums up its counters every two seconds
 
 // Conn is a long-lived connection of the client.
 type Conn struct {
-	*held.Conn
+	*lab.Conn
 	Key string // client port, VIP and port, as in /proc/net/ip_vs_conn
 }
 

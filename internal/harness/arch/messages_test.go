@@ -23,8 +23,6 @@ var textIsInput = []string{"config", "node/doctor", "node/netstate", "sim/scenar
 // readsMessages are the files that may search a message, each with the reason.
 var readsMessages = map[string]string{
 	"internal/rules/released/":            "the adapter for earlier releases",
-	"node/internal/event/deprecated.go":   "exported functions of earlier releases",
-	"api/deprecated.go":                   "exported functions of earlier releases",
 	"api/overview/events.go":              "the user's own search of the events",
 	"checker/probe/clientcert.go":         "the PKCS#12 library has no typed error",
 	"internal/program/console/console.go": "cobra has no typed error",

@@ -49,12 +49,12 @@ type Conn struct {
 	sequence int
 	last     Exchange
 	gap      time.Duration
-	history  *[]Exchange // a pointer keeps the type comparable, as sim/held has released it
+	history  []Exchange
 }
 
 // NewConn takes over a connection that was just opened.
 func NewConn(conn net.Conn) *Conn {
-	return &Conn{conn: conn, in: bufio.NewReader(conn), timeout: defaultTimeout, history: new([]Exchange)}
+	return &Conn{conn: conn, in: bufio.NewReader(conn), timeout: defaultTimeout}
 }
 
 // Ask makes a request. It returns why the connection is broken, or nil.
@@ -66,7 +66,7 @@ func (c *Conn) Ask() error {
 		e.Server, e.Err = c.request(e.Sent.Add(c.timeout), false)
 		e.Done = time.Now()
 		c.last, c.gap = e, max(c.gap, e.Done.Sub(e.Sent))
-		*c.history = append((*c.history)[max(0, len(*c.history)+1-maxHistory):], e)
+		c.history = append(c.history[max(0, len(c.history)+1-maxHistory):], e)
 	}
 	return c.last.Err
 }
@@ -173,7 +173,7 @@ func (c *Conn) Gap() time.Duration {
 func (c *Conn) History() []Exchange {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(*c.history)
+	return slices.Clone(c.history)
 }
 
 // LocalAddr is the client's end, by which the connection is found in a director's table.

@@ -10,6 +10,3 @@ type (
 	Conns        = control.Conns
 	Traffic      = control.Traffic
 )
-
-// MaxWitness is the maximum number of peer queries in one message.
-const MaxWitness = control.MaxWitness

@@ -73,7 +73,8 @@ func (s *Services) setLocalVIPs(addrs []netip.Addr) {
 
 // Serving yields the TCP services that should accept connections, as far as this director can tell.
 func (s *Services) Serving(yield func(netip.AddrPort) bool) {
-	if !s.table.Known() || s.Missing() != "" {
+	why, _ := s.table.Missing()
+	if !s.table.Known() || why != "" {
 		return
 	}
 	for _, v := range s.services {

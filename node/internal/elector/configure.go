@@ -64,7 +64,7 @@ func (e *Elector) configureInstances(c *config.Config, names map[*config.Instanc
 			kept[i] = ci
 			if was := i.cfg.Name; was != ci.Name {
 				e.report(event.Entry{Event: event.EventConfigRenamed, Instance: ci.Name,
-					Detail: was + event.RenamedTo + ci.Name, Facts: event.Facts{Name: was}})
+					Detail: was + " -> " + ci.Name, Facts: event.Facts{Name: was}})
 			}
 		} else {
 			i = e.newInstance(ci, &c.Global, names[ci], groups[ci.Name])

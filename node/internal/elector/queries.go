@@ -151,9 +151,6 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 	return c, true
 }
 
-// LetIn and LetThrough are the remedies for a firewall that drops all traffic, or only adverts. They do
-// not suggest listing the rules, because clusterd's own would fill hundreds of lines.
-const (
-	LetIn      = "run clusterctl doctor to find and fix the firewall rule that drops the traffic"
-	LetThrough = "run clusterctl doctor to find and fix the firewall rule that drops the adverts"
-)
+// LetThrough is the remedy for a firewall that drops adverts. It does not suggest listing the rules,
+// because clusterd's own would fill hundreds of lines.
+const LetThrough = "run clusterctl doctor to find and fix the firewall rule that drops the adverts"

@@ -10,14 +10,10 @@ import (
 // Can lists the optional features of the driver. Without them the Elector runs plain VRRP.
 type Can struct {
 	Fence bool // implements ArmFence, Heartbeat and Fence
-	// Deprecated: VIPs have no lifetime, so Renew has no effect.
-	Renew bool
 	Ask   bool // implements PeerQuery and RefreshHeard
 	Watch bool // runs a liveness prober
 	Seek  bool // implements AskSegment
-	// Deprecated: no decision depends on the scheduling class, so Prompt has no effect.
-	Prompt bool
-	Lease  bool // implements WantLeases
+	Lease bool // implements WantLeases
 }
 
 // ArmFence lists the VIPs that this host holds. If a successor announces one of them while the

@@ -60,10 +60,8 @@ func (e Entry) About(name string) bool {
 		return true
 	}
 	addr, port := vserver.ParseEndpoint(name)
-	if server, serverPort := vserver.ParseEndpoint(e.Facts.Name); server.IsValid() {
-		return addr == server && (port == 0 || port == serverPort)
-	}
-	return addr.IsValid() && e.mentions(name, addr, port == 0)
+	server, serverPort := vserver.ParseEndpoint(e.Facts.Name)
+	return server.IsValid() && addr == server && (port == 0 || port == serverPort)
 }
 
 func (Report) action() {}

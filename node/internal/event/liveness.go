@@ -27,11 +27,6 @@ type WatchedOwner struct {
 	// NeedsBystander: without a reference host the owner is never declared silent. Otherwise that
 	// takes three dead intervals, and also happens when this host's own port is paused.
 	NeedsBystander bool
-
-	// Deprecated: Addr, MAC and From are not used.
-	Addr netip.Addr
-	MAC  [6]byte
-	From netip.Addr
 }
 
 // AskOwner sends one ICMP echo request. A reply comes back as Answered.
@@ -40,16 +35,12 @@ type AskOwner struct {
 	// Confirm says that the last request was answered, so the kernel need not verify the host's MAC address. On a lossy
 	// link that verification can fail, which holds back all requests for a second.
 	Confirm bool
-	// Deprecated: the kernel chooses the source address.
-	From netip.Addr
 }
 
 // Answered is an echo reply from Addr. For the Elector, it is the reply to an AskNeighbour.
 type Answered struct {
 	Interface string
 	Addr      netip.Addr
-	// Deprecated: MAC is not used.
-	MAC [6]byte
 }
 
 // OwnerSilent reports that an owner has not answered for some time. For 0 means it answers again.

@@ -53,8 +53,6 @@ type Neighbour struct {
 	Keeps []string `json:"keeps,omitempty"`
 	// Stances has its part in each election, by instance; nil from an older release.
 	Stances map[string]isolation.Stance `json:"stances,omitempty"`
-	// Deprecated: Mortal is always false. A host answers for its VIPs after its daemon has died.
-	Mortal bool `json:"mortal,omitempty"`
 }
 
 // Neighbours replaces the list of members.
