@@ -160,6 +160,8 @@ func dialFailure(err error) problem.Failure {
 		return problem.NoHost
 	case errors.Is(err, unix.ENETUNREACH), errors.Is(err, unix.EADDRNOTAVAIL):
 		return problem.NoRouteHere
+	case errors.Is(err, ErrNotUpgraded):
+		return problem.NotUpgraded
 	}
 	return ""
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -9,7 +8,6 @@ import (
 	"quorate/cluster"
 	"quorate/config"
 	"quorate/internal/rules/problem"
-	"quorate/internal/rules/released"
 )
 
 // Code says what kind of error an Error is. The word is part of the API; scripts may test it.
@@ -41,7 +39,7 @@ type Error struct {
 	Code        Code                `json:"code"`
 	Hint        string              `json:"hint,omitempty"`
 	Diagnostics []config.Diagnostic `json:"diagnostics,omitempty"`
-	// Cause refines Code. Earlier releases send none; [Error.Failure] covers them.
+	// Cause refines Code. Releases before 0.9.0 send none.
 	Cause problem.Failure `json:"cause,omitempty"`
 	// Dropped explains why a director is no longer a member after clusterctl recover, and JoinAs is the name
 	// under which it can rejoin.
@@ -72,8 +70,8 @@ func (e *Error) Because(cause problem.Failure) *Error {
 	return e
 }
 
-// Failure returns the cause, also of an error from an earlier release.
-func (e *Error) Failure() problem.Failure { return cmp.Or(e.Cause, released.Failure(e.Message)) }
+// Failure returns the cause.
+func (e *Error) Failure() problem.Failure { return e.Cause }
 
 // AsError turns any error into an Error; errors of the store get the code and hint an operator
 // needs.

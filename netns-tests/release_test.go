@@ -146,7 +146,7 @@ func upgradeWithOpenAlert(t *testing.T) {
 	directors := []string{"d1", "d2", "d3"}
 	w := newWorld(t, "d1", "d2", "d3", "client")
 	for _, d := range directors {
-		w.install(d, filepath.Join(os.Getenv(binEnv), thirdRelease))
+		w.install(d, filepath.Join(os.Getenv(binEnv), lastRelease))
 	}
 	box := w.hook("client")
 	w.form(directors...)

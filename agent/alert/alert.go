@@ -30,7 +30,7 @@ type Alert struct {
 	Severity string `json:"severity"`         // info, warning or critical
 	// Code names the type of a problem for routing: see docs/reference/problems.md.
 	Code string `json:"code,omitempty"`
-	// Problem is the key of the problem. It differs from Key only if an earlier release opened the alert.
+	// Problem repeats the Key of a problem. Releases 0.9.0 to 0.12.0 recognize their open alerts by it.
 	Problem string `json:"problem,omitempty"`
 	// Cause lists the possible reasons of a move, separated by commas.
 	Cause string `json:"cause,omitempty"`

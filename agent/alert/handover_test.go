@@ -24,46 +24,28 @@ const releasedRecord = `[
  "key":"problem VI_1 on d3: d3 receives no adverts (vrrp.deaf)","severity":"warning","code":"vrrp.deaf",
  "name":"VI_1 on d3","what":"d3 receives no adverts from the owner"}}]`
 
-// An alert stays open as long as its own problem, and no similar problem takes its place.
+// Such alerts are resolved under their own keys. A problem that lasts is opened again under its present key.
 func TestAlertsOpenAcrossTheUpgrade(t *testing.T) {
 	var told []Told
 	if err := json.Unmarshal([]byte(releasedRecord), &told); err != nil {
 		t.Fatal(err)
 	}
-	const d1 = "node d1\ninst d1 VI_1 MASTER reason=added\n"
-	const lasting = "away d4 err=gone\ninst d3 VI_1 FAULT\nwrong d3 vrrp.deaf VI_1 text=reworded\n" +
-		"session d3 10.0.0.254 up bfd=down\n"
 	s := &sender{m: New(0, told)}
 	s.m.Step(0, Role{Sends: true})
-	for _, step := range []struct {
-		reports  string
-		opened   []string
-		resolved []int // in told
-	}{
-		{d1 + "node d2 ahead=9s silent=checker\nnode d3\nsession d1 10.0.0.254 down flaps=1\n" + lasting,
-			[]string{"problem 10.0.0.254: bgp.down", "problem d2: worker.hung checker"}, []int{0}},
-		{d1 + "node d2 silent=checker\nnode d3\nsession d1 10.0.0.254 down flaps=1\n" + lasting, nil, []int{2}},
-		{d1 + "node d2 silent=checker\nnode d3\nnode d4\nsession d1 10.0.0.254 down flaps=1", nil, []int{1, 3, 4, 5}},
-		{d1 + "node d2 ahead=9s silent=checker\nnode d3\nnode d4\nsession d1 10.0.0.254 down flaps=1",
-			[]string{"problem d2: clock.skewed"}, nil},
-	} {
-		s.sees(t, step.reports)
-		var opened []string
-		var resolved []int
-		for _, a := range s.alerts(time.Minute) {
-			if !a.Over {
-				opened = append(opened, a.Key)
-				continue
-			}
-			a.Over, a.Since = false, time.Time{}
-			resolved = append(resolved, slices.IndexFunc(told, func(o Told) bool { return o.Alert == a }))
+	s.sees(t, "node d1\ninst d1 VI_1 MASTER reason=added\nnode d2 ahead=9s\nnode d3\nnode d4\nsession d3 10.0.0.254 up")
+	var opened []string
+	var resolved []int // in told
+	for _, a := range s.alerts(time.Minute) {
+		if !a.Over {
+			opened = append(opened, a.Key)
+			continue
 		}
-		if slices.Sort(resolved); !slices.Equal(opened, step.opened) || !slices.Equal(resolved, step.resolved) {
-			t.Errorf("opened %q and resolved %v, want %q and %v for\n%s", opened, resolved, step.opened, step.resolved,
-				step.reports)
-		}
-		s.m = New(s.now, s.m.Told()) // the next director is upgraded
-		s.m.Step(s.now, Role{Sends: true})
+		a.Over, a.Since = false, time.Time{}
+		resolved = append(resolved, slices.IndexFunc(told, func(o Told) bool { return o.Alert == a }))
+	}
+	slices.Sort(resolved)
+	if !slices.Equal(opened, []string{"problem d2: clock.skewed"}) || !slices.Equal(resolved, []int{0, 1, 2, 3, 4, 5}) {
+		t.Errorf("opened %q and resolved %v", opened, resolved)
 	}
 }
 

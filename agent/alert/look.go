@@ -42,7 +42,6 @@ func (m *Machine) look(st *health.Status) {
 			}
 		}
 	}
-	opened := m.openedEarlier()
 	// A director that reaches none of several others is more likely cut off itself. Its alert about the quorum names them.
 	alone := !st.Quorum && len(st.Nodes) > 2 && !slices.ContainsFunc(st.Nodes, func(n health.NodeLine) bool {
 		return n.Name != st.From && !silent[n.Name]
@@ -52,7 +51,7 @@ func (m *Machine) look(st *health.Status) {
 			!(spec.AsService() && services[p.Subject]) {
 			// A director whose own link loses packets is no witness either.
 			doubtful := p.Code == problem.Unreachable && (alone || p.ExplainedBy == problem.Code(node.EventPathFinding))
-			for _, a := range m.wrong(p, opened) {
+			for _, a := range m.wrong(p) {
 				// Of problems with one key, the worst comes first.
 				if found[a.Key].Key == "" && (!doubtful || m.isOpen(a.Key)) {
 					add(a)
@@ -183,7 +182,7 @@ func (m *Machine) recognize(st *health.Status, ahead map[string]time.Duration) {
 }
 
 // wrong has an alert for each director that has a problem: some may have it later than others.
-func (m *Machine) wrong(p health.Problem, opened inherited) (list []Alert) {
+func (m *Machine) wrong(p health.Problem) (list []Alert) {
 	keys := p.Keys()
 	if p.Code == problem.Code(node.EventPathProbe) { // the directors only observe it
 		keys = []health.Key{{Code: p.Code, Subject: p.Subject}}
@@ -202,7 +201,7 @@ func (m *Machine) wrong(p health.Problem, opened inherited) (list []Alert) {
 			}
 		}
 		a.Problem = a.Key
-		list = append(list, opened.continues(a, k))
+		list = append(list, a)
 	}
 	return list
 }

@@ -24,7 +24,6 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/base/pulse"
-	"quorate/internal/rules/released"
 	"quorate/node/host/statedir"
 )
 
@@ -125,10 +124,6 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	}
 	defer stop()
 	resp, err := askToJoin(ctx, tok, req, id.Cert)
-	if released.LacksField(err, "witness") {
-		err = api.Errorf(api.CodeConflict, "the cluster runs an older version that does not support witnesses").
-			WithHint("upgrade all directors first (clusterctl member list shows their versions); nothing was changed")
-	}
 	if e := api.AsError(err); e != nil && e.Code == api.CodeDenied && o.Secret != "" {
 		err = e.WithHint("renew the join secret on a member: clusterctl token create --secret-file FILE --uses N")
 	}

@@ -17,7 +17,6 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/base/pulse"
-	"quorate/internal/rules/released"
 )
 
 // maxMembers limits JoinOptions.Members.
@@ -62,9 +61,6 @@ func findMember(ctx context.Context, o JoinOptions, tok *identity.Token, own tls
 			case err == nil:
 				tok.Members = []identity.TokenMember{{Address: address, Key: key}}
 				return nil
-			case released.LacksField(err, "proof"):
-				refusal = api.Errorf(api.CodeConflict, "the member at %s is too old for join secrets", address).
-					WithHint("upgrade it, or join with a token: clusterctl member add")
 			case errors.As(err, &e) && e.Code != api.CodeStore:
 				refusal = err
 			case ctx.Err() == nil:

@@ -137,7 +137,7 @@ func (f *Feed) gather(ctx context.Context, since time.Time, own []node.Entry, re
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				out.Silent[m.Name], out.Failures[m.Name] = api.AsError(err).Message, pinged.Refine(api.AsError(err).Failure())
+				out.Silent[m.Name], out.Failures[m.Name] = api.AsError(err).Message, pinged.Refine(api.AsError(err).Cause)
 				return
 			}
 			for _, e := range es {

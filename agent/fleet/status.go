@@ -15,7 +15,6 @@ import (
 	"quorate/cluster"
 	"quorate/internal/base/pulse"
 	"quorate/internal/rules/problem"
-	"quorate/internal/rules/released"
 )
 
 // StatusBudget is how long status waits for another member: an operator in an incident must not.
@@ -51,13 +50,10 @@ func (f *Members) ReportsOf(ctx context.Context, members []cluster.Member) []hea
 				}
 				e := api.AsError(err)
 				out[i].Next, out[i].Loss = f.Next(m), f.lastLossOf(m.ID)
-				out[i].Err, out[i].Failure = e.Message, e.Failure()
+				out[i].Err, out[i].Failure = e.Message, e.Cause
 				out[i].Denied = e.Code == api.CodeDenied && out[i].Failure == problem.NotMember
 				said, as := e.Dropped, e.JoinAs
-				if said == "" {
-					said, as = released.Dropped(e.Message)
-				}
-				if identity.CheckName(as) != nil { // an older version does not say
+				if identity.CheckName(as) != nil {
 					as = self.Name
 				}
 				if said != "" && out[i].Denied {

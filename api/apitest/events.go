@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/api"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/vrrp"
 )
@@ -50,6 +51,6 @@ func Events(input string) (*api.Events, error) {
 		es = append(es, e)
 	}
 	slices.SortStableFunc(es, func(a, b node.Entry) int { return a.Time.Compare(b.Time) })
-	return &api.Events{Entries: es, Silent: map[string]string{},
+	return &api.Events{Entries: es, Silent: map[string]string{}, Failures: map[string]problem.Failure{},
 		Addresses: map[string]string{"10.0.0.1": "d1", "10.0.0.2": "d2", "10.0.0.3": "d3"}}, nil
 }

@@ -3,6 +3,7 @@ package apitest
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -10,8 +11,15 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/rules/problem"
 	"quorate/node"
 )
+
+// failures are the causes of an "away" line, by the end of its err.
+var failures = map[string]problem.Failure{"refused": problem.NotListening, "no route to host": problem.NoHost,
+	"unreachable": problem.NoRouteHere, "in time": problem.TimedOut, "the key of d3": problem.WrongKey}
+
+var address = regexp.MustCompile(`\d+(\.\d+){3}`)
 
 // Reports reads what directors say of themselves, one line each:
 //
@@ -76,6 +84,11 @@ func Reports(input string) ([]health.Report, error) {
 				Error: one("error")}
 		case "away":
 			reports[i].Err, reports[i].Next, reports[i].Reached = one("err"), one("next"), one("found")
+			for ending, failure := range failures {
+				if strings.HasSuffix(one("err"), ending) {
+					reports[i].Failure = failure
+				}
+			}
 			reports[i].Echo = map[string]health.Echo{"yes": health.EchoAnswered, "no": health.EchoSilent}[one("ping")]
 		case "session", "route":
 			addBGP(reports[i].Status, words, one, num)
@@ -121,6 +134,12 @@ func Reports(input string) ([]health.Report, error) {
 				VIPs:  kv["vip"],
 				Since: Now.Add(reports[i].Ahead - since), Reason: one("reason"), Detail: one("detail"),
 				Best: int(num("best")), Lowered: one("lowered")}
+			in.Facts.Peer, _ = netip.ParseAddr(address.FindString(in.Detail))
+			if name, _, _ := strings.Cut(in.Detail, ": "); in.Reason == "track-failed" {
+				in.Failing = []string{name}
+			} else if in.Lowered != "" {
+				in.Failing = strings.Fields(in.Lowered)[:1]
+			}
 			in.Master, _ = netip.ParseAddr(one("heard"))
 			in.Beside, in.Peer = one("beside"), one("peer") != ""
 			in.Leased = one("leased") != ""

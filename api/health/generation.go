@@ -7,13 +7,12 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/rules/problem"
-	"quorate/internal/rules/released"
 )
 
 // IsTrial reports whether p says that the active generation is provisional. Nothing is wrong then, but
 // people have to see it.
 func (s *Status) IsTrial(p Problem) bool {
-	return p.Code == problem.Provisional || p.Code == "" && released.IsTrial(p.Text)
+	return p.Code == problem.Provisional
 }
 
 // mergeTrial tells that the active generation may go yet.

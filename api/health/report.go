@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/rules/problem"
-	"quorate/internal/rules/released"
 	"quorate/node"
 )
 
@@ -28,7 +26,7 @@ type Report struct {
 	Member  cluster.Member
 	Status  *api.NodeStatus // nil: it did not answer
 	Err     string          // why not
-	Failure problem.Failure // the same for programs; Merge derives it from Err if it is empty
+	Failure problem.Failure // the same for programs
 	Denied  bool            // it answered that the asking member is none
 	// GivenUp is what it said if that is because it has gone on without the asking member, see
 	// Recovery.
@@ -49,24 +47,6 @@ type Report struct {
 	// Loss is the member's own recent finding of packet loss, if it did not answer. That short message can pass a link
 	// on which a whole report times out.
 	Loss *node.Condition
-}
-
-// withFacts returns a copy of reports in which members of earlier releases have typed facts too.
-func withFacts(reports []Report) []Report {
-	reports = slices.Clone(reports)
-	for k := range reports {
-		r := &reports[k]
-		if r.Status == nil {
-			r.Failure = cmp.Or(r.Failure, released.Failure(r.Err))
-			continue
-		}
-		st := *r.Status
-		r.Status, st.Instances = &st, slices.Clone(st.Instances)
-		for i, in := range st.Instances {
-			st.Instances[i] = released.Instance(in)
-		}
-	}
-	return reports
 }
 
 // Sends says whether adverts from an address are this member's own: one with several interfaces has

@@ -164,7 +164,7 @@ type ServiceCounts struct {
 func Merge(self string, reports []Report, now time.Time) *Status {
 	s := &Status{APIVersion: "v1", From: self, Time: now, Problems: []Problem{}, Nodes: []NodeLine{},
 		VIPs: []VIPLine{}, Services: []ServiceStatus{}}
-	reports = withFacts(reports)
+	reports = slices.Clone(reports)
 	slices.SortFunc(reports, func(a, b Report) int { return cmp.Compare(a.Member.Name, b.Member.Name) })
 	if i := slices.IndexFunc(reports, func(r Report) bool {
 		return r.Member.Name == self && r.Status != nil && r.Status.Removed != nil

@@ -11,7 +11,6 @@ import (
 
 	"quorate/api"
 	"quorate/internal/rules/problem"
-	"quorate/internal/rules/released"
 	"quorate/node"
 )
 
@@ -49,7 +48,7 @@ func (s *Status) unreachable(r Report, reports []Report) Problem {
 // owner sends adverts: of others nothing is heard anyhow.
 func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	name, addr, host := r.Member.Name, r.Member.Address, api.HostOf(r.Member).String()
-	failure := cmp.Or(r.Failure, released.Failure(r.Err))
+	failure := r.Failure
 	switch failure {
 	case problem.TimedOut:
 		text = fmt.Sprintf("%s does not answer at %s", name, addr)

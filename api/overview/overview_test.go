@@ -10,6 +10,7 @@ import (
 
 	"quorate/api/apitest"
 	"quorate/api/health"
+	"quorate/internal/rules/problem"
 )
 
 // TestGolden makes pages of clusters described in text: the input is that of apitest.Reports, and
@@ -29,7 +30,7 @@ func TestGolden(t *testing.T) {
 			in := Input{Status: health.Merge("d1", list, apitest.Now), Events: ev}
 			d.MaybeScanArgs(t, "match", &in.Match)
 			if arg, ok := d.Arg("silent"); ok {
-				ev.Silent[arg.Vals[0]] = "connection refused"
+				ev.Silent[arg.Vals[0]], ev.Failures[arg.Vals[0]] = "connection refused", problem.NotListening
 			}
 			return drawn(New(in))
 		})

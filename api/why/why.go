@@ -11,7 +11,6 @@ import (
 
 	"quorate/api"
 	"quorate/api/health"
-	"quorate/internal/rules/problem"
 	"quorate/internal/rules/released"
 	"quorate/node"
 	"quorate/vrrp"
@@ -76,14 +75,11 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 func withFacts(ev *api.Events) *api.Events {
 	ev = withoutWitnesses(ev)
 	out := *ev
-	out.Entries, out.Failures = make([]node.Entry, len(ev.Entries)), map[string]problem.Failure{}
+	out.Entries = make([]node.Entry, len(ev.Entries))
 	for k, e := range ev.Entries {
 		if out.Entries[k] = released.Entry(e); e.Event.Subject() == "notify" {
 			out.Entries[k].To = "" // the script's state would be taken for a transition
 		}
-	}
-	for name, message := range ev.Silent {
-		out.Failures[name] = cmp.Or(ev.Failures[name], released.Failure(message))
 	}
 	return &out
 }

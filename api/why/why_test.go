@@ -12,6 +12,7 @@ import (
 	"quorate/api/apitest"
 	"quorate/api/health"
 	"quorate/api/why"
+	"quorate/internal/rules/problem"
 )
 
 // TestExplain explains the last move in journals written for apitest.Events. The argument silent=NAME
@@ -24,7 +25,7 @@ func TestExplain(t *testing.T) {
 				d.Fatalf(t, "%v", err)
 			}
 			if name := ""; d.MaybeScanArgs(t, "silent", &name) {
-				ev.Silent[name] = "connection refused"
+				ev.Silent[name], ev.Failures[name] = "connection refused", problem.NotListening
 			}
 			if name := ""; d.MaybeScanArgs(t, "witness", &name) {
 				ev.Silent[name], ev.SilentWitnesses = "connection refused", []string{name}

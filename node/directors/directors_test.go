@@ -169,7 +169,7 @@ func TestWorseByScript(t *testing.T) {
 			h := Health{Director: fmt.Sprint("d", k+1), Instances: []node.InstanceStatus{{Name: "VI_1"}},
 				Trackers: []node.TrackerStatus{{Kind: "script", Name: "app", Health: "bad", Exit: exit}}}
 			if exit != 0 {
-				h.Instances[0].Lowered = "load 3 running (-5), app exit 1 (-20)"
+				h.Instances[0].Failing = []string{"load", "app"}
 			}
 			list = append(list, h)
 		}

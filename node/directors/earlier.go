@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"quorate/internal/rules/released"
 	"quorate/node"
 	"quorate/vrrp"
 )
@@ -24,7 +23,7 @@ func (h Health) failed(name string) bool {
 		}
 	}
 	return slices.ContainsFunc(h.Instances, func(in node.InstanceStatus) bool {
-		return slices.Contains(released.Instance(in).Failing, name)
+		return slices.Contains(in.Failing, name)
 	})
 }
 
@@ -55,10 +54,10 @@ func replacesFailure(was, is []Health, tracker string) bool {
 		}
 		replaced := func(old string) bool { return was[at].failed(old) && was[at].tracks(old) && !now.tracks(old) }
 		for _, in := range now.Instances {
-			if !slices.Contains(released.Instance(in).Failing, name) {
+			if !slices.Contains(in.Failing, name) {
 				continue
 			}
-			if old := was[at].status().Instance(in.Name); old == nil || !slices.ContainsFunc(released.Instance(*old).Failing, replaced) {
+			if old := was[at].status().Instance(in.Name); old == nil || !slices.ContainsFunc(old.Failing, replaced) {
 				return false
 			}
 		}
@@ -69,7 +68,7 @@ func replacesFailure(was, is []Health, tracker string) bool {
 // explainsFault reports whether an instance and its sync group are in FAULT only for what was failing at h already.
 func (h Health) explainsFault(now Health, in node.InstanceStatus) (explained bool) {
 	for _, member := range now.status().Group(in) {
-		causes := released.Instance(member).Failing
+		causes := member.Failing
 		switch member.Reason {
 		case vrrp.ReasonGroup.String():
 			continue

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"quorate/internal/rules/problem"
-	"quorate/internal/rules/released"
 	"quorate/node"
 	"quorate/node/announce"
 	"quorate/vrrp"
@@ -51,7 +50,7 @@ func (h Health) Pending() int {
 func (h Health) failing() (out []string) {
 	for _, t := range h.Trackers {
 		costs := slices.ContainsFunc(h.Instances, func(in node.InstanceStatus) bool {
-			return in.State != "FAULT" && slices.Contains(released.Instance(in).Failing, t.Name)
+			return in.State != "FAULT" && slices.Contains(in.Failing, t.Name)
 		})
 		if costs && (t.Kind == "process" || t.Kind == "script" && t.Exit != 0) { // 0: init_fail waits for a success
 			out = append(out, t.Kind+" "+t.Name)

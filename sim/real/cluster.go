@@ -210,7 +210,7 @@ func (p *push) Write(b []byte) (int, error) {
 // mayHaveCommitted reports whether the error that push -o jsonl printed leaves the outcome open.
 func mayHaveCommitted(stderr string) bool {
 	for line := range strings.Lines(stderr) {
-		if e := new(api.Error); json.Unmarshal([]byte(line), e) == nil && e.Failure() == problem.Uncertain {
+		if e := new(api.Error); json.Unmarshal([]byte(line), e) == nil && e.Cause == problem.Uncertain {
 			return true
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/internal/rules/released"
 	"quorate/node"
 )
 
@@ -74,7 +73,7 @@ func nameRemovedRouters(conditions []node.Condition, members []cluster.Member, s
 	for i := range conditions {
 		c := &conditions[i]
 		addr, err := netip.ParseAddr(c.Peer)
-		if !released.IsForeignRouter(*c) || err != nil || slices.ContainsFunc(members, hasHost(addr)) {
+		if c.Case != node.CaseForeign || err != nil || slices.ContainsFunc(members, hasHost(addr)) {
 			continue
 		}
 		if name := lastRemovedAt(st, addr); name != "" {

@@ -38,7 +38,6 @@ func TestRemovedRouterIsNamed(t *testing.T) {
 		is               vrrp.Case
 	}{
 		{"removed", "192.0.2.1", "any advice", true, node.CaseForeign},
-		{"removed, by a worker of an earlier release", "192.0.2.1", foreign, true, ""},
 		{"address of a current member", "192.0.2.2", foreign, false, node.CaseForeign},
 		{"never a member", "192.0.2.3", foreign, false, node.CaseForeign},
 		{"another conflict", "192.0.2.1", "change the VRID", false, ""},

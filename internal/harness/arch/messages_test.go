@@ -22,12 +22,13 @@ var textIsInput = []string{"config", "node/doctor", "node/netstate", "sim/scenar
 
 // readsMessages are the files that may search a message, each with the reason.
 var readsMessages = map[string]string{
-	"internal/rules/released/":            "the adapter for earlier releases",
+	"internal/rules/released/":            "it converts the journals of earlier releases",
 	"api/overview/events.go":              "the user's own search of the events",
 	"checker/probe/clientcert.go":         "the PKCS#12 library has no typed error",
 	"internal/program/console/console.go": "cobra has no typed error",
 	"cluster/etcdstore/contact.go":        "it prints a gRPC error without its prefix",
 	"sim/scenario/shrink.go":              "it compares the output of two failed runs",
+	"api/apitest/reports.go":              "it parses test fixtures",
 	"cluster/clustertest/":                "a test suite",
 	"config/internal/importer/ignored.go": "it avoids printing one remark twice",
 	"internal/program/daemon/textlog.go":  "it avoids printing one detail twice",
@@ -48,7 +49,7 @@ func TestMessagesAreNotSearched(t *testing.T) {
 				continue
 			}
 			for _, at := range messageSearches(f.ast, input) {
-				t.Errorf("%s searches a message; add a typed fact, or use internal/rules/released for earlier releases",
+				t.Errorf("%s searches a message; add a typed fact",
 					f.set.Position(at))
 			}
 		}

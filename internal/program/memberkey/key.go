@@ -101,7 +101,7 @@ func ClientTLS(own tls.Certificate, want cluster.Key, proto string, mismatch fun
 		InsecureSkipVerify: true, // VerifyConnection checks the key instead
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if isLegacy(cs) {
-				return errors.New("the host " + api.NotUpgraded)
+				return api.ErrNotUpgraded
 			}
 			if want == (cluster.Key{}) || !slices.Contains(PeerKeys(cs), want) {
 				return mismatch()

@@ -1,5 +1,4 @@
-// Package released recovers typed facts from the messages of releases up to 25d85773, which sent and stored
+// Package released recovers typed facts from the journal entries of releases up to 25d85773, which stored
 // only text. It is frozen to the wording of those releases. Other code must not search a message;
 // internal/harness/arch/messages_test.go enforces that, and lists the exceptions.
-// Each function leaves input that already has its facts unchanged.
 package released

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"quorate/internal/rules/problem"
 	"quorate/node"
 	"quorate/vrrp"
 )
@@ -21,7 +20,7 @@ var (
 	drained = regexp.MustCompile(`(no longer )?(drained)(?: locally)? by (\S+?),?(?: |$)|(no longer )?moved to (\S+) by (\S+?),?(?: |$)`)
 )
 
-// Entry adds the facts to a journal entry.
+// Entry adds the facts to a journal entry that has none.
 func Entry(e node.Entry) node.Entry {
 	if detail, todo, found := strings.Cut(e.Detail, ". What to do: "); found && e.Todo == "" && e.Warn {
 		e.Detail, e.Todo = detail, todo
@@ -81,66 +80,4 @@ func transition(reason, detail, director string) (f node.Facts) {
 		f.Case = vrrp.CaseNoPing
 	}
 	return f
-}
-
-// Instance adds the facts to the status of an instance.
-func Instance(in node.InstanceStatus) node.InstanceStatus {
-	if in.Facts == (node.Facts{}) && in.State != "FAULT" {
-		in.Facts = transition(in.Reason, in.Detail, "")
-	}
-	if in.Failing != nil {
-		return in
-	}
-	if name, _, _ := strings.Cut(in.Detail, ": "); in.Reason == "track-failed" {
-		in.Failing = []string{name}
-	}
-	for part := range strings.SplitSeq(in.Lowered, "), ") {
-		if name, _, _ := strings.Cut(part, " "); name != "" {
-			in.Failing = append(in.Failing, name)
-		}
-	}
-	return in
-}
-
-// Failure classifies the message of a failed request.
-func Failure(message string) problem.Failure {
-	for _, x := range []struct {
-		text string
-		is   problem.Failure
-	}{
-		{" returned more than ", problem.Oversized},
-		{"the key of a present member of this cluster is required", problem.NotMember},
-		{"still runs release ", problem.NotUpgraded}, // followed by 506b534, or by its number 0.6.0
-		{"does not hold the key of", problem.WrongKey},
-		{"network is unreachable", problem.NoRouteHere}, {"cannot assign requested address", problem.NoRouteHere},
-		{"connection refused", problem.NotListening}, {"no route to host", problem.NoHost},
-		{"has not answered in time", problem.TimedOut},
-		{"may or may not have been committed", problem.Uncertain}, {"not confirmed", problem.Uncertain},
-	} {
-		if strings.Contains(message, x.text) {
-			return x.is
-		}
-	}
-	return ""
-}
-
-// Dropped splits what a member says to a director that clusterctl recover has dropped.
-func Dropped(message string) (said, joinAs string) {
-	_, said, _ = strings.Cut(message, "the key of a present member of this cluster is required; ")
-	for _, separator := range []string{"; it can rejoin as ", "; it can join anew as "} {
-		if before, name, found := strings.Cut(said, separator); found {
-			return before, name
-		}
-	}
-	return said, ""
-}
-
-// IsTrial reports whether a problem without a code says that the active generation is provisional.
-func IsTrial(text string) bool {
-	return generation.MatchString(text) && (strings.Contains(text, " is provisional") || strings.Contains(text, " is on trial"))
-}
-
-// LacksField reports whether a member rejected a request because its release does not know one of the fields.
-func LacksField(err error, field string) bool {
-	return err != nil && strings.Contains(err.Error(), `unknown field "`+field+`"`)
 }

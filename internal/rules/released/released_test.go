@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"quorate/internal/rules/problem"
 	"quorate/internal/rules/released"
 	"quorate/node"
 )
@@ -24,13 +23,6 @@ func TestBothReleasesAreRead(t *testing.T) {
 		e := node.Entry{Event: node.EventVRRPLapse, Detail: "the vrrp worker " + verb + " 8.5s; look for high load"}
 		if got := released.Entry(e).Facts.Lasted; got != 8500*time.Millisecond {
 			t.Errorf("%s: %v", e.Detail, got)
-		}
-	}
-	const refused = "the key of a present member of this cluster is required; d3 was dropped"
-	for _, separator := range []string{"; it can join anew as ", "; it can rejoin as "} {
-		said, name := released.Dropped(refused + separator + "d3-2")
-		if said != "d3 was dropped" || name != "d3-2" || released.Failure(refused) != problem.NotMember {
-			t.Errorf("%q: said %q, rejoin as %q", separator, said, name)
 		}
 	}
 }

@@ -18,7 +18,6 @@ import (
 	"quorate/internal/base/textfile"
 	"quorate/internal/base/userfile"
 	"quorate/internal/program/console"
-	"quorate/internal/rules/released"
 )
 
 // expiryLayout formats the time until which a token is valid.
@@ -93,10 +92,6 @@ func registerSecret(ctx context.Context, c *cli.Session, cl *api.Client, req api
 	}
 	req.Secret = hex.EncodeToString(tok.Secret[:])
 	t, err := cl.CreateToken(ctx, req)
-	if released.LacksField(err, "secret") {
-		return api.Errorf(api.CodeConflict, "the running clusterd is too old for join secrets").
-			WithHint("upgrade it, or use a token: clusterctl member add")
-	}
 	if err != nil {
 		return err
 	}
