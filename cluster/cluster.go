@@ -62,7 +62,7 @@ type Watcher interface {
 	Close()
 }
 
-// Store is the contract of the replicated store; raftstore, etcdstore and the model keep it alike.
+// Store is the contract of the replicated store; raftstore and etcdstore keep it alike.
 // All methods may be called from several goroutines.
 type Store interface {
 	// Get is linearizable. A missing key is ErrNotFound.
@@ -70,10 +70,6 @@ type Store interface {
 	// Range is linearizable and returns the keys with the prefix, sorted, and the revision it was
 	// read at.
 	Range(ctx context.Context, prefix string) ([]KV, int64, error)
-	// RangeAt returns the keys with the prefix as they were at a revision from 1 on. It fails with
-	// ErrCompacted if the store does not look back so far, and with ErrFuture if it is not there
-	// yet.
-	RangeAt(ctx context.Context, prefix string, rev int64) ([]KV, error)
 	// LocalRange is what this member has applied so far: it needs no quorum and may be old.
 	LocalRange(prefix string) ([]KV, int64)
 	// Txn commits and returns once this member has applied it. After ErrTimeout or ErrNoQuorum its
@@ -87,8 +83,6 @@ type Store interface {
 	Grant(ctx context.Context, ttl time.Duration) (LeaseID, error)
 	// KeepAlive gives the lease its whole time again. It fails with ErrLeaseNotFound after the end.
 	KeepAlive(ctx context.Context, id LeaseID) error
-	// Revoke ends the lease now, see KeepAlive.
-	Revoke(ctx context.Context, id LeaseID) error
 	// Watch delivers changes of keys with the prefix and a revision >= rev; with rev 0 those after
 	// what this member has applied now.
 	Watch(prefix string, rev int64) Watcher

@@ -89,11 +89,6 @@ func (all Generations) Surplus(k Keep, active int64, now time.Time) (keys []stri
 
 // Push is TrialTxn in the form of Pack, and deletes what is surplus. keep is KeyKeep as it was
 // read.
-func (all Generations) Push(active KV, gen Generation, trial *Trial, keep KV) (Txn, error) {
-	return all.With(nil).Push(active, gen, trial, keep)
-}
-
-// Push is [Generations.Push].
 func (all CachedGenerations) Push(active KV, gen Generation, trial *Trial, keep KV) (Txn, error) {
 	var from *Generation
 	before, _ := all.Newest(active)
@@ -122,11 +117,6 @@ func (all CachedGenerations) Push(active KV, gen Generation, trial *Trial, keep 
 
 // CheckPush reads what a push writes as generation n into a store that has these, and judges what
 // it deletes.
-func (all Generations) CheckPush(value []byte, keep KV, active int64, deleted []string) (Generation, error) {
-	return all.With(nil).CheckPush(value, keep, active, deleted)
-}
-
-// CheckPush is [Generations.CheckPush].
 func (all CachedGenerations) CheckPush(value []byte, keep KV, active int64, deleted []string) (Generation, error) {
 	g, err := decodeGeneration(value, all.cache, func(n int64) (Generation, error) {
 		if slices.Contains(deleted, GenerationKey(n)) {

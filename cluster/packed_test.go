@@ -36,7 +36,7 @@ func pushFile(t testing.TB, m *Machine, text string, at time.Time) {
 	}
 	all := Generations(m.Range(PrefixGenerations))
 	keep, _ := m.Get(KeyKeep)
-	txn, err := all.Push(active, g, nil, keep)
+	txn, err := all.With(nil).Push(active, g, nil, keep)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func pushFile(t testing.TB, m *Machine, text string, at time.Time) {
 	for _, op := range txn.Then[1 : len(txn.Then)-1] {
 		deleted = append(deleted, op.Key)
 	}
-	if _, err := all.CheckPush(txn.Then[0].Value, keep, g.Number-1, deleted); err != nil {
+	if _, err := all.With(nil).CheckPush(txn.Then[0].Value, keep, g.Number-1, deleted); err != nil {
 		t.Fatalf("generation %d: %v", g.Number, err)
 	}
 	if !m.Apply(txn).Succeeded {
@@ -179,7 +179,7 @@ func TestSurplus(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if _, err := all.CheckPush(all[len(all)-1].Value, KV{}, 156, []string{all[3].Key}); err == nil {
+	if _, err := all.With(nil).CheckPush(all[len(all)-1].Value, KV{}, 156, []string{all[3].Key}); err == nil {
 		t.Error("a young generation may be deleted")
 	}
 }

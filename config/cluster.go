@@ -128,18 +128,6 @@ func (c *Cluster) ReleasesClients(instance string, followsPrimary bool) bool {
 	return followsPrimary
 }
 
-// DeadAfter is the interval of an instance that qualifies for fast takeover and has no
-// dead_interval line of its own. Use Config.Timing for a given instance.
-func (c *Cluster) DeadAfter() time.Duration {
-	switch {
-	case len(c.Peers) > 0:
-		return 0
-	case !c.DeadInterval.Set:
-		return autoDeadInterval
-	}
-	return c.DeadInterval.V
-}
-
 // FlowsWait is the default of flows_wait.
 const FlowsWait = 30 * time.Second
 

@@ -380,16 +380,6 @@ func (c *Config) StaticDev(a Address) string {
 	return cmp.Or(a.Dev, c.Global.DefaultInterface.V, "eth0")
 }
 
-// StopKeepalived returns the command that stops a keepalived with this configuration beside clusterd.
-// A normal stop would run the stop scripts, which can undo what notify_master set up for clusterd too.
-// SIGKILL alone is not enough: keepalived's VRRP process runs them if its parent dies first.
-func (c *Config) StopKeepalived() string {
-	if c.HasStopScripts() {
-		return "systemctl disable keepalived; systemctl kill -s STOP keepalived; systemctl kill -s KILL keepalived"
-	}
-	return "systemctl disable --now keepalived"
-}
-
 // HasStopScripts reports whether stopping the daemon runs notify scripts or writes to a FIFO.
 func (c *Config) HasStopScripts() bool {
 	return c.Global.NotifyFifo.Path.V != "" || c.Global.VRRPNotifyFifo.Path.V != "" ||

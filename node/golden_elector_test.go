@@ -208,14 +208,14 @@ func (d *director) clusterVerb(c *command) bool {
 		}
 		d.e.Step(d.now, ev)
 	case "begs": // a better director is without the lease that this one has
-		d.e.Step(d.now, Claims{AskWitnesses: PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(c.word(0)),
+		d.e.Step(d.now, Claims{PeerQuery: PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(c.word(0)),
 			Priority: uint8(c.number("prio", 100)), Lease: true}})
 	case "silent":
 		d.e.Step(d.now, OwnerSilent{WatchedOwner: WatchedOwner{Interface: "eth0", Patience: 300 * time.Millisecond,
 			Host: netip.MustParseAddr(c.arg("host", "192.168.2.211")), NeedsBystander: c.HasArg("auto")},
 			For: 150 * time.Millisecond})
 	case "yielded": // another director says that it was owner too
-		d.e.Step(d.now, Claims{AskWitnesses: PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(c.word(0)),
+		d.e.Step(d.now, Claims{PeerQuery: PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(c.word(0)),
 			Yielded: time.Duration(c.number("after_ms", 100)) * time.Millisecond}})
 	case "testimony":
 		ev := PeerReply{ID: d.doubt, From: c.word(0), Hears: c.HasArg("age_ms"), Owns: c.HasArg("owns"), Missed: c.HasArg("missed"),
@@ -226,7 +226,7 @@ func (d *director) clusterVerb(c *command) bool {
 		}
 		d.e.Step(d.now, ev)
 	case "claims": // another director says that it is owner
-		d.e.Step(d.now, Claims{AskWitnesses: PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(c.word(0)),
+		d.e.Step(d.now, Claims{PeerQuery: PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(c.word(0)),
 			Priority: uint8(c.number("prio", 100))}})
 	case "echoed": // the owner answers a ping
 		ev := PingReply{ID: d.doubt}
@@ -265,7 +265,7 @@ func (d *director) clusterVerb(c *command) bool {
 		for _, s := range t.Seen {
 			fmt.Fprintf(&c.out, "%s told %v ago, answered %v ago\n", MAC(s.MAC), s.Told, s.Answered)
 		}
-		d.e.Step(d.now, Sought{AskWitnesses: q})
+		d.e.Step(d.now, Sought{PeerQuery: q})
 	case "testify":
 		a := d.e.Testify(d.now, PeerQuery{Instance: c.word(0), Owner: netip.MustParseAddr(c.word(1))})
 		fmt.Fprintf(&c.out, "%v %t\n", a.Age, a.Hears)

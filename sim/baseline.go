@@ -214,7 +214,7 @@ func (w *World) syncImpaired() bool {
 
 // record describes the run so far for package neverworse.
 func (w *World) record() *neverworse.Run {
-	r := &neverworse.Run{Now: w.Now(), Journal: w.Journal(), Conditions: w.history.Conditions(), Faults: w.faults,
+	r := &neverworse.Run{Journal: w.Journal(), Conditions: w.history.Conditions(), Faults: w.faults,
 		Configs: map[string]*config.Config{}}
 	for _, a := range w.activations {
 		r.Pushed = append(r.Pushed, a.conf)

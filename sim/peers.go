@@ -52,10 +52,10 @@ func (d *daemon) testify(to *daemon, data []byte) {
 		reply := d.proc.m.Testify(d.k.Mono(), q)
 		d.write(to, topicTestimony, cluster.JSON(reply))
 		if q.Priority > 0 || q.Yielded > 0 || reply.Owns && q.Of == "" {
-			d.feed(node.Claims{AskWitnesses: q})
+			d.feed(node.Claims{PeerQuery: q})
 		}
 		if q.Seek {
-			d.feed(node.Sought{AskWitnesses: q})
+			d.feed(node.Sought{PeerQuery: q})
 		}
 	}
 }

@@ -123,9 +123,6 @@ func (s *Session) Play(f *scenario.File, show func(d scenario.Directive, out str
 	return wrong, nil
 }
 
-// Faults are the directives so far that did something to the world, in order.
-func (s *Session) Faults() []Fault { return s.faults }
-
 // setMark starts a new count for within=, outage and advert gaps.
 func (s *Session) setMark() {
 	s.mark, s.marked = s.w.Now(), len(s.w.Journal())

@@ -112,8 +112,7 @@ type Frame struct {
 	At     time.Duration
 	Number uint64 // in the first capture, from 1; 0 without one
 	Host   string // whose card
-	Card   string
-	Sent   bool // it left the card; otherwise it arrived
+	Sent   bool   // it left the card; otherwise it arrived
 	Data   []byte
 }
 
@@ -188,6 +187,6 @@ func (w *World) capture(n *kernel.NIC, frame []byte, sent bool) {
 		}
 	}
 	if w.sight != nil {
-		w.sight(Frame{At: w.Now(), Number: number, Host: n.Host(), Card: n.Name, Sent: sent, Data: frame})
+		w.sight(Frame{At: w.Now(), Number: number, Host: n.Host(), Sent: sent, Data: frame})
 	}
 }

@@ -379,25 +379,6 @@ func TestOwnerIgnoresAdverts(t *testing.T) {
 	}
 }
 
-func TestStrict(t *testing.T) {
-	cfg := testConfig()
-	cfg.PreemptDelay, cfg.DownTimerAdverts, cfg.Peers = time.Second, 2, []Peer{{Addr: peer}}
-	cfg.GARP.LowerPrioRepeat = 1
-	got, said := Strict(cfg)
-	if len(said) != 5 || got.AuthType != AuthNone || len(got.Peers) != 0 || got.PreemptDelay != 0 ||
-		got.DownTimerAdverts != 0 || !got.LowerPrioNoAdvert {
-		t.Errorf("%q %+v", said, got)
-	}
-	if err := Validate(got); err != nil {
-		t.Error(err)
-	}
-	plain := testConfig()
-	plain.AuthType, plain.AuthPass = AuthNone, ""
-	if _, said := Strict(plain); len(said) != 0 {
-		t.Errorf("%q", said)
-	}
-}
-
 func TestCause(t *testing.T) {
 	i := New(testConfig())
 	causes := func() (out []uint64) {

@@ -155,9 +155,6 @@ func (i *Instance) Counters() Counters { return i.counters }
 // that holds now.
 func (i *Instance) LastReason() Reason { return i.last.reason }
 
-// LastDetail returns the same in words.
-func (i *Instance) LastDetail() string { return i.last.detail }
-
 // Since returns when the last transition happened.
 func (i *Instance) Since() time.Duration { return i.last.at }
 

@@ -139,41 +139,6 @@ func validatePeers(cfg Config) (errs []error) {
 	return errs
 }
 
-// Strict changes a configuration to what RFC 3768 and RFC 9568 allow, as vrrp_strict does in
-// keepalived 2.2.7, and says what it changed. no_accept, which strict implies, is the host's
-// business.
-func Strict(cfg Config) (Config, []string) {
-	var said []string
-	drop := func(is bool, format string, args ...any) bool {
-		if is {
-			said = append(said, fmt.Sprintf(format, args...))
-		}
-		return is
-	}
-	if drop(cfg.AuthType != AuthNone, "authentication is ignored: strict mode does not allow it (RFC 3768)") {
-		cfg.AuthType, cfg.AuthPass = AuthNone, ""
-	}
-	if drop(len(cfg.Peers) > 0, "unicast_peer is ignored: strict mode allows only multicast adverts") {
-		cfg.Peers = nil
-	}
-	if drop(cfg.PreemptDelay > 0, "preempt_delay is ignored") {
-		cfg.PreemptDelay = 0
-	}
-	if drop(cfg.DownTimerAdverts != 0 && cfg.DownTimerAdverts != 3,
-		"down_timer_adverts is ignored: strict mode always uses 3") {
-		cfg.DownTimerAdverts = 0
-	}
-	if drop(cfg.HigherPrioSendAdvert, "higher_prio_send_advert is ignored") {
-		cfg.HigherPrioSendAdvert = false
-	}
-	cfg.LowerPrioNoAdvert = true
-	if g := cfg.GARP; g != DefaultGARP() {
-		drop(true, "garp settings are ignored: strict mode always sends one gratuitous ARP per VIP")
-	}
-	cfg.GARP = GARP{MasterRepeat: 1}
-	return cfg, said
-}
-
 // oneLine joins what Validate found for places that show one line.
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 

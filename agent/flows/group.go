@@ -31,8 +31,7 @@ type GroupConfig struct {
 	// Templates is the file with the persistence templates, for when all directors have been down;
 	// empty: there is none.
 	Templates string
-	Logger    *slog.Logger  // nil discards
-	Tick      time.Duration // see raftstore.Config
+	Logger    *slog.Logger // nil discards
 }
 
 // Group is the Log in a raft group of the directors themselves, which needs no disk. A
@@ -340,7 +339,7 @@ func (g *Group) enter(t flows.Enter) (err error) {
 		}
 	}
 	open, err := raftstore.OpenGroup(raftstore.Config{
-		Group: nameOf(t.Group), Self: self, Disk: disk, Logger: g.log, Tick: g.cfg.Tick,
+		Group: nameOf(t.Group), Self: self, Disk: disk, Logger: g.log,
 		Machine: func() cluster.StateMachine { return flows.NewTable(g.seed) },
 		Dial: func(ctx context.Context, _ uint64, name string) (net.Conn, error) {
 			return g.cfg.Dial(ctx, name)

@@ -3,7 +3,6 @@ package flows
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"sync"
 	"time"
 
@@ -30,7 +29,6 @@ type Config struct {
 	// FlushOwners has the directors that own VIPs flush, see Sharing.Flush, and returns when they have or
 	// ctx ends. If it is nil, a question covers only what is in the log.
 	FlushOwners func(ctx context.Context)
-	Logger      *slog.Logger
 }
 
 // Sharing is this director's part in sharing connections: it drives a flows.Relay.

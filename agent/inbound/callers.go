@@ -88,7 +88,6 @@ type episodeKey struct {
 // episode is a row of the same without a long pause.
 type episode struct {
 	since, last time.Time
-	count       int
 	minute      time.Time // when the minute of recent began
 	recent      int
 	alarmed     time.Time // when recent reached the alarm
@@ -127,7 +126,6 @@ func (c *Callers) Note(why Why, member, detail string, from netip.Addr, now time
 		e.minute, e.recent = now, 0
 	}
 	e.last, e.detail = now, detail
-	e.count++
 	e.recent++
 	e.unsaid++
 	if _, ok := e.from[from]; !ok && len(e.from) >= maxSources {

@@ -32,7 +32,7 @@ const (
 func newWallClock(node string, wall func() time.Time) wallClock {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // empty without it: then nothing is dated anew
 	boot, _, _ := strings.Cut(string(id), "-")
-	return wallClock{node: node, boot: strings.TrimSpace(boot), wall: wall, uptime: clock.Uptime}
+	return wallClock{node: node, boot: strings.TrimSpace(boot), wall: wall, uptime: clock.Instant}
 }
 
 // started is the wall time at which the host was started, by the clock as it stands now.

@@ -53,12 +53,7 @@ func (d *Director) runnerNames() (names []string) {
 	return names
 }
 
-// Begin reads, renders and checks the files of a push. What it returns does the rest, and tells.
-func (d *Director) Begin(ctx context.Context, req api.PushRequest) (func(emit func(api.PushEvent)), error) {
-	return d.BeginWith(ctx, req, nil)
-}
-
-// BeginWith is Begin with a cache of generations.
+// BeginWith reads, renders and checks the files of a push. What it returns does the rest, and tells.
 func (d *Director) BeginWith(ctx context.Context, req api.PushRequest,
 	cache cluster.Cache) (func(emit func(api.PushEvent)), error) {
 	p := &push{Director: d, req: req, cache: cache}

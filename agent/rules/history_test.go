@@ -22,7 +22,7 @@ func TestRulesHistory(t *testing.T) {
 		g := rulesGeneration(p.Number+1, "root@d3")
 		g.Time = at
 		all := cluster.Generations(m.Range(cluster.PrefixGenerations))
-		txn, err := all.Push(active, g, nil, keep)
+		txn, err := all.With(nil).Push(active, g, nil, keep)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -223,16 +223,15 @@ func (f *Feed) add(e node.Entry) {
 // View is what is known now.
 type View struct {
 	overview.Input
-	Rates map[string][]uint64 // new connections a second of each service, the last Samples
-	At    time.Time           // of the last answer; zero: there was none yet
-	Err   error               // why nobody answers since
-	Next  <-chan struct{}     // closed when there is something newer
+	At   time.Time       // of the last answer; zero: there was none yet
+	Err  error           // why nobody answers since
+	Next <-chan struct{} // closed when there is something newer
 }
 
 func (f *Feed) View() View {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return View{Input: f.in, Rates: f.rates, At: f.answered, Err: f.err, Next: f.fresh}
+	return View{Input: f.in, At: f.answered, Err: f.err, Next: f.fresh}
 }
 
 // First waits for the first answer.

@@ -44,12 +44,9 @@ type Page struct {
 	From    string // the director that has answered
 	Time    time.Time
 	Quorum  bool
-	Leader  string
 	// Standalone means that the director belongs to no cluster.
 	Standalone bool
 	Ready      int
-	Removed    bool
-	Match      string
 	Zoom       time.Duration // see Input; never 0
 
 	Todos         []Todo
@@ -117,7 +114,7 @@ func New(in Input) *Page {
 	s := in.Status
 	all := names(s.Nodes)
 	p := &Page{Cluster: s.Cluster, Verdict: s.Verdict, From: s.From, Time: s.Time, Quorum: s.Quorum,
-		Leader: s.Leader, Removed: s.Removed, Match: in.Match, Zoom: cmp.Or(in.Zoom, Hour), Standalone: s.Standalone != ""}
+		Zoom: cmp.Or(in.Zoom, Hour), Standalone: s.Standalone != ""}
 	for _, x := range health.Grouped(s.Problems) {
 		t := newTodo(x)
 		if n := len(p.Todos); x.ExplainedBy != "" && n > 0 {

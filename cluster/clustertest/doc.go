@@ -1,5 +1,4 @@
-// Package clustertest holds what every implementation of cluster.Store is tested with: Conformance,
-// the contract as tests, and Model, the contract as the shortest program that keeps it.
+// Package clustertest holds Conformance, the contract of cluster.Store as tests.
 //
 // A store's own tests call
 //

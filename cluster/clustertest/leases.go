@@ -10,37 +10,6 @@ import (
 	"quorate/internal/harness/testenv"
 )
 
-func rangeAt(t *testing.T, s cluster.Store, p string) {
-	r1 := do(t, s, puts(put(p+"a", "1"), put(p+"b", "1")))
-	r2 := do(t, s, puts(put(p+"a", "2"), put(p+"c", "2")))
-	r3 := do(t, s, puts(cluster.Op{Key: p + "a"}, cluster.Op{Key: p + "b"}))
-	r4 := do(t, s, puts(put(p+"b", "4")))
-	for _, c := range []struct {
-		rev  int64
-		want []string
-	}{
-		{r1.Rev, []string{"a=1", "b=1"}},
-		{r2.Rev, []string{"a=2", "b=1", "c=2"}},
-		{r3.Rev, []string{"c=2"}},
-		{r4.Rev, []string{"b=4", "c=2"}},
-	} {
-		kvs, err := s.RangeAt(ctx(t), p, c.rev)
-		var got []string
-		for _, kv := range kvs {
-			got = append(got, kv.Key[len(p):]+"="+string(kv.Value))
-			if kv.CreateRev > kv.ModRev || kv.ModRev > c.rev {
-				t.Errorf("at revision %d: %+v", c.rev, kv)
-			}
-		}
-		if err != nil || !slices.Equal(got, c.want) {
-			t.Errorf("at revision %d: %v, %v, want %v", c.rev, got, err, c.want)
-		}
-	}
-	if _, err := s.RangeAt(ctx(t), p, r4.Rev+1<<40); !errors.Is(err, cluster.ErrFuture) {
-		t.Errorf("in the future: %v", err)
-	}
-}
-
 func grant(t *testing.T, s cluster.Store, ttl time.Duration) cluster.LeaseID {
 	t.Helper()
 	id, err := s.Grant(ctx(t), ttl)
@@ -86,18 +55,6 @@ func leaseEnds(t *testing.T, s cluster.Store, p string) {
 		t.Errorf("after the end: %v, %v, want %v", keys(kvs), err, want)
 	}
 	gone(t, s, p, id)
-}
-
-func leaseRevoked(t *testing.T, s cluster.Store, p string) {
-	id := grant(t, s, time.Hour)
-	do(t, s, puts(leased(p+"a", id), put(p+"b", "x")))
-	if err := s.Revoke(ctx(t), id); err != nil {
-		t.Fatal(err)
-	}
-	if kvs, _ := s.LocalRange(p); !slices.Equal(keys(kvs), []string{p + "b"}) {
-		t.Errorf("after Revoke: %v", keys(kvs))
-	}
-	gone(t, s, p, id)
 	if _, err := s.Grant(ctx(t), 0); err == nil {
 		t.Error("a lease for no time was granted")
 	}
@@ -107,7 +64,7 @@ func leaseRevoked(t *testing.T, s cluster.Store, p string) {
 func gone(t *testing.T, s cluster.Store, p string, id cluster.LeaseID) {
 	t.Helper()
 	_, err := s.Txn(ctx(t), puts(put(p+"with", "x"), leased(p+"late", id)))
-	for _, err := range []error{err, s.KeepAlive(ctx(t), id), s.Revoke(ctx(t), id)} {
+	for _, err := range []error{err, s.KeepAlive(ctx(t), id)} {
 		if !errors.Is(err, cluster.ErrLeaseNotFound) {
 			t.Errorf("with a lease that has ended: %v", err)
 		}

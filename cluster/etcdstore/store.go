@@ -135,12 +135,6 @@ func (s *Store) KeepAlive(ctx context.Context, id cluster.LeaseID) error {
 	return err
 }
 
-// Revoke implements cluster.Store.
-func (s *Store) Revoke(ctx context.Context, id cluster.LeaseID) error {
-	_, err := s.changeLease(ctx, cluster.LeaseChange{Kind: cluster.LeaseRevoke, ID: id})
-	return err
-}
-
 func (s *Store) changeLease(ctx context.Context, l cluster.LeaseChange) (any, error) {
 	return s.execute(ctx, cluster.Command{Lease: l})
 }

@@ -65,30 +65,3 @@ func TestLeaseNeedsAllMembers(t *testing.T) {
 		t.Errorf("when it is called: %v", err)
 	}
 }
-
-// TestRangeAtAfterRestart: a snapshot has no past.
-func TestRangeAtAfterRestart(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	l.cfg = func(c *Config) { c.SnapshotEvery = 3 }
-	m := l.members(1)[0]
-	var revs []int64
-	for _, v := range []string{"1", "2", "3", "4", "5"} {
-		r, err := m.store.Txn(ctxT(t), put("/k", v))
-		if err != nil {
-			t.Fatal(err)
-		}
-		revs = append(revs, r.Rev)
-	}
-	if kvs, err := m.store.RangeAt(ctxT(t), "/k", revs[0]); err != nil || string(kvs[0].Value) != "1" {
-		t.Errorf("%v, %v", kvs, err)
-	}
-	m.stop()
-	m.start()
-	if _, err := m.store.RangeAt(ctxT(t), "/k", revs[0]); !errors.Is(err, cluster.ErrCompacted) {
-		t.Errorf("after a restart: %v", err)
-	}
-	if kvs, err := m.store.RangeAt(ctxT(t), "/k", revs[4]); err != nil || string(kvs[0].Value) != "5" {
-		t.Errorf("%v, %v", kvs, err)
-	}
-}

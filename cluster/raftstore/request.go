@@ -18,7 +18,6 @@ type outcome struct {
 
 // waiter is who waits for a request.
 type waiter struct {
-	ctx   context.Context
 	write bool
 	done  func(outcome) // called once by whoever takes the waiter out of the map; it does not wait
 }
@@ -35,7 +34,7 @@ func (g *Group) submit(ctx context.Context, limit time.Duration,
 	ev := request(id, func() bool { return ctx.Err() == nil && g.waiting(id) })
 	_, read := ev.(replica.Read)
 	ch := make(chan outcome, 1)
-	w := &waiter{ctx: ctx, write: !read, done: func(o outcome) { ch <- o }}
+	w := &waiter{write: !read, done: func(o outcome) { ch <- o }}
 	g.waitMu.Lock()
 	g.waiters[id] = w
 	g.waitMu.Unlock()

@@ -64,12 +64,6 @@ func (s *Store) KeepAlive(ctx context.Context, id cluster.LeaseID) error {
 	return err
 }
 
-// Revoke implements cluster.Store.
-func (s *Store) Revoke(ctx context.Context, id cluster.LeaseID) error {
-	_, err := s.execute(ctx, cluster.Command{Lease: cluster.LeaseChange{Kind: cluster.LeaseRevoke, ID: id}})
-	return err
-}
-
 func (s *Store) execute(ctx context.Context, c cluster.Command) (any, error) {
 	if err := c.Check(); err != nil {
 		return nil, err

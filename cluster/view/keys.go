@@ -45,15 +45,6 @@ func (k *Keys) Range(ctx context.Context, prefix string) ([]cluster.KV, int64, e
 	return kvs, rev, nil
 }
 
-// RangeAt implements cluster.Store.
-func (k *Keys) RangeAt(ctx context.Context, prefix string, rev int64) (kvs []cluster.KV, err error) {
-	if err := k.barrier(ctx); err != nil {
-		return nil, fmt.Errorf("range %s: %w", prefix, err)
-	}
-	k.look(func(m *cluster.Machine) { kvs, err = m.RangeAt(prefix, rev) })
-	return kvs, err
-}
-
 // LocalRange works also when the store has failed or is closed.
 func (k *Keys) LocalRange(prefix string) (kvs []cluster.KV, rev int64) {
 	k.look(func(m *cluster.Machine) { kvs, rev = m.Range(prefix), m.Rev() })

@@ -41,7 +41,7 @@ func (c *cli) simReal(ctx context.Context, o simOptions, files []scenarioFile) e
 	if err != nil {
 		return console.Usagef("%v: give its directory with --bin-dir", err)
 	}
-	inside, status, err := netns.Enter(ctx, netns.EnterOptions{})
+	inside, status, err := netns.Enter(ctx)
 	if refused := (*netns.BlockedError)(nil); o.backend == "uml" && errors.As(err, &refused) {
 		o.binDir = filepath.Dir(clusterd) // a guest has its own PATH
 		return c.simInGuest(ctx, o, files)

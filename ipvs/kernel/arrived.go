@@ -15,38 +15,21 @@ import (
 // kernel may hear after their next packets. It would end them with a reset. So it says nothing for
 // a while: the clients ask again, and by then the connections are here.
 
-// ArrivedFor is longer than connections are on their way, and than a client waits before it asks
-// for the second time.
-const ArrivedFor = 2 * time.Second
-
 func arrivedRules() *nftables.Table {
 	return &nftables.Table{Name: "quorate-arrived", Family: nftables.TableFamilyINet}
 }
 
-// Arrived keeps the kernel from resetting connections of addresses that have just come, in the
-// calling thread's network namespace. Its rules match nothing after ArrivedFor, but cost every
-// outgoing packet until RemoveArrived.
-func Arrived(list []netip.Addr) error {
-	times := make(map[netip.Addr]time.Duration, len(list))
-	for _, a := range list {
-		times[a] = ArrivedFor
-	}
-	return addArrived(times, false)
-}
-
-// SetArrived is like Arrived, but with a time for each address. It replaces the addresses of earlier calls.
-func SetArrived(times map[netip.Addr]time.Duration) error { return addArrived(times, true) }
-
-func addArrived(times map[netip.Addr]time.Duration, replace bool) error {
+// SetArrived keeps the kernel from resetting connections of addresses that have just come, in the
+// calling thread's network namespace. It replaces the addresses of earlier calls. Its rules match nothing
+// after an address's time, but cost every outgoing packet until RemoveArrived.
+func SetArrived(times map[netip.Addr]time.Duration) error {
 	c, err := transaction()
 	if err != nil {
 		return err
 	}
 	t := arrivedRules()
-	if replace { // older kernels do not renew the timeout of an element that is added again
-		c.AddTable(t)
-		c.DelTable(t)
-	}
+	c.AddTable(t)
+	c.DelTable(t) // older kernels do not renew the timeout of an element that is added again
 	c.AddTable(t)
 	chain := c.AddChain(&nftables.Chain{Table: t, Name: "output", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityFilter})
@@ -91,7 +74,7 @@ func addArrived(times map[netip.Addr]time.Duration, replace bool) error {
 	return nil
 }
 
-// RemoveArrived removes the rules of Arrived from the calling thread's network namespace.
+// RemoveArrived removes the rules of SetArrived from the calling thread's network namespace.
 func RemoveArrived() error {
 	c, err := withoutTable(arrivedRules())
 	if err != nil {

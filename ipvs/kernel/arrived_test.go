@@ -42,11 +42,12 @@ func TestArrived(t *testing.T) {
 		return errors.Is(err, unix.ECONNREFUSED)
 	}
 	const old, came, came6 = "127.0.0.1", "127.0.0.2", "::1"
+	const lasts = 2 * time.Second
 	if !isReset(came) || !isReset(came6) {
 		t.Fatal("nothing is reset before")
 	}
 	for range 2 {
-		if err := Arrived([]netip.Addr{netip.MustParseAddr(came), netip.MustParseAddr(came6)}); err != nil {
+		if err := SetArrived(map[netip.Addr]time.Duration{netip.MustParseAddr(came): lasts, netip.MustParseAddr(came6): lasts}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -56,12 +57,12 @@ func TestArrived(t *testing.T) {
 	if !isReset(old) {
 		t.Error("so are not those of another one")
 	}
-	time.Sleep(ArrivedFor)
+	time.Sleep(lasts)
 	if !isReset(came) || !isReset(came6) {
 		t.Error("the rule has no end")
 	}
 	for _, remove := range []func() error{RemoveArrived, func() error { return RemoveSync(ipvstest.New(nil)) }} {
-		if err := errors.Join(Arrived([]netip.Addr{netip.MustParseAddr(came)}), remove()); err != nil {
+		if err := errors.Join(SetArrived(map[netip.Addr]time.Duration{netip.MustParseAddr(came): lasts}), remove()); err != nil {
 			t.Fatal(err)
 		}
 		if !isReset(came) {

@@ -25,7 +25,9 @@ func TestWithoutNFTables(t *testing.T) {
 		fails bool
 	}{
 		{"guard", guard, true},
-		{"Arrived", func() error { return Arrived([]netip.Addr{netip.MustParseAddr("192.0.2.1")}) }, true},
+		{"Arrived", func() error {
+			return SetArrived(map[netip.Addr]time.Duration{netip.MustParseAddr("192.0.2.1"): time.Second})
+		}, true},
 		{"RemoveSync", func() error { return RemoveSync(ipvstest.New(nil)) }, false},
 	} {
 		done := make(chan error, 1)

@@ -215,7 +215,7 @@ func TestOtherTablesSaved(t *testing.T) {
 	own, err := netns.Get()
 	hosttest.Must(t, err)
 	defer func() { _ = own.Close() }()
-	hosttest.Must(t, kernel.Arrived([]netip.Addr{netip.MustParseAddr("10.9.0.100")}))
+	hosttest.Must(t, kernel.SetArrived(map[netip.Addr]time.Duration{netip.MustParseAddr("10.9.0.100"): 2 * time.Second}))
 	if rules := saveAndLoad(t, own); !strings.Contains(rules, "@arrived4") {
 		t.Errorf("no table for connection sync:\n%s", rules)
 	}

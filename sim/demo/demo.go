@@ -84,7 +84,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := o.complete(); err != nil {
 		return err
 	}
-	inside, status, err := netns.Enter(ctx, netns.EnterOptions{})
+	inside, status, err := netns.Enter(ctx)
 	var blocked *netns.BlockedError
 	switch {
 	case errors.As(err, &blocked) && (o.Level == Auto || o.Level == UML) && umlAvailable() == nil:

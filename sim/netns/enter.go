@@ -32,13 +32,6 @@ const reportFD = 3
 // killAfter is how long a program may take to end once its context is done.
 const killAfter = 15 * time.Second
 
-// EnterOptions says how the program is started again. The zero value means: the same arguments
-// and environment.
-type EnterOptions struct {
-	Args []string // instead of os.Args[1:]
-	Env  []string // added to os.Environ()
-}
-
 // BlockedError says that this host does not let this user have private namespaces.
 type BlockedError struct {
 	Step   string // what was refused: "clone", "mount /proc", …
@@ -60,7 +53,7 @@ func (e *BlockedError) Unwrap() error { return e.Err }
 // passed on; when ctx ends the program gets SIGTERM, and 15 s later SIGKILL.
 //
 // Call it once, before anything else: in phase init it never returns.
-func Enter(ctx context.Context, o EnterOptions) (inside bool, status int, err error) {
+func Enter(ctx context.Context) (inside bool, status int, err error) {
 	switch phase := os.Getenv(phaseVar); phase {
 	case phaseInside:
 		return true, 0, os.Unsetenv(phaseVar)
@@ -78,7 +71,7 @@ func Enter(ctx context.Context, o EnterOptions) (inside bool, status int, err er
 	}
 	var blocked *BlockedError
 	for _, flags := range attempts {
-		status, err = reexec(ctx, o, flags)
+		status, err = reexec(ctx, flags)
 		if !errors.As(err, &blocked) {
 			return false, status, err
 		}
@@ -94,19 +87,15 @@ type report struct {
 }
 
 // reexec runs the program in new namespaces until it ends.
-func reexec(ctx context.Context, o EnterOptions, flags uintptr) (int, error) {
+func reexec(ctx context.Context, flags uintptr) (int, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return 0, fmt.Errorf("enter namespaces: %w", err)
 	}
 	defer func() { _ = r.Close() }()
-	args := o.Args
-	if args == nil {
-		args = os.Args[1:]
-	}
-	cmd := exec.Command("/proc/self/exe", args...)
+	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
-	cmd.Env = append(append(os.Environ(), o.Env...), phaseVar+"="+phaseInit)
+	cmd.Env = append(os.Environ(), phaseVar+"="+phaseInit)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.ExtraFiles = []*os.File{w}
 	cmd.SysProcAttr = &syscall.SysProcAttr{

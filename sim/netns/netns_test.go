@@ -37,7 +37,7 @@ func needNamespaces(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
-	inside, status, err := Enter(context.Background(), EnterOptions{})
+	inside, status, err := Enter(context.Background())
 	if errors.As(err, &blocked) {
 		os.Exit(m.Run())
 	}

@@ -34,10 +34,9 @@ type Machine struct {
 	// Interfaces is how many network devices every job has: vec0, vec1, and so on, down and without
 	// addresses.
 	Interfaces int
-	// MemoryMB, Modules and Console are those of a Job.
+	// MemoryMB and Modules are those of a Job.
 	MemoryMB int
 	Modules  []string
-	Console  io.Writer
 }
 
 // Guest is a booted guest that runs jobs one after another. Each job finds what the first one
@@ -69,7 +68,7 @@ func Boot(ctx context.Context, m Machine) (*Guest, error) {
 	g := &Guest{out: newJobOutput(token), ended: make(chan struct{})}
 	life := Job{
 		Argv: []string{"run-jobs", token, strconv.Itoa(m.Interfaces)}, Dir: "/", Timeout: guestLife,
-		MemoryMB: m.MemoryMB, Modules: m.Modules, Console: m.Console, Stdout: g.out,
+		MemoryMB: m.MemoryMB, Modules: m.Modules, Stdout: g.out,
 	}
 	err := g.connect(m.Interfaces, &life)
 	if err == nil {
@@ -225,15 +224,6 @@ func (g *Guest) drain() {
 			})
 		}
 	}
-}
-
-// Ended is closed when the guest is gone; Err says why then.
-func (g *Guest) Ended() <-chan struct{} { return g.ended }
-
-// Err says why the guest is gone. It waits for that.
-func (g *Guest) Err() error {
-	<-g.ended
-	return g.why
 }
 
 // Close ends the guest and waits until nothing of it is left. It may be called twice.

@@ -142,11 +142,6 @@ func (l *LAN) Ports() int { return len(l.ports) }
 // Port describes port n.
 func (l *LAN) Port(n int) Port { return l.ports[n] }
 
-// PortOf returns the port of a host, or -1.
-func (l *LAN) PortOf(host string) int {
-	return slices.IndexFunc(l.ports, func(p Port) bool { return p.Host == host })
-}
-
 // Path returns the path between two ports; what it points to may be changed at any time.
 func (l *LAN) Path(from, to int) *Path { return &l.paths[from*len(l.ports)+to] }
 

@@ -48,7 +48,6 @@ func New(self *local.Self, store *localstore.Manager, w *workers.Set, f *fleet.M
 	s := &Service{self: self, store: store, workers: w, fleet: f, gate: gate}
 	s.questions.open = map[string]question{}
 	s.Sharing = flows.New(flows.Config{Self: self.Name(), Open: s.openLog, Caught: s.initialSyncDone,
-		Logger:   self.Log.With("part", "flows"),
 		Behind:   func() { w.NotifyVRRP(supervisor.Message{Kind: supervisor.KindBehind}) },
 		Complete: s.answer, FlushOwners: s.flushOwners,
 		Send: func(f supervisor.Flows) error {

@@ -76,7 +76,7 @@ func Main(build func(dir string) error, run func(blocked error) int) int {
 			return fail(err)
 		}
 	}
-	inside, status, err := netns.Enter(context.Background(), netns.EnterOptions{})
+	inside, status, err := netns.Enter(context.Background())
 	if _, blocked := errors.AsType[*netns.BlockedError](err); blocked || inside {
 		return run(err)
 	}

@@ -39,7 +39,7 @@ func TestGolden(t *testing.T) {
 			for line := range strings.Lines(d.Input) {
 				p := packet(t, strings.Fields(line))
 				b.WriteString(strings.TrimSpace(line))
-				drops := s.Drops(p)
+				drops := s.Follow(p, nil).Drops
 				if len(drops) == 0 {
 					b.WriteString(": passes\n")
 				}
@@ -104,7 +104,7 @@ func FuzzParse(f *testing.F) {
 		}
 		for _, h := range []Hook{Input, Output, Forward} {
 			p := Packet{Hook: h, In: "eth0", Dst: netip.MustParseAddr("224.0.0.18"), Proto: 112, State: "new"}
-			for _, d := range s.Drops(p) {
+			for _, d := range s.Follow(p, nil).Drops {
 				d.Allow(p)
 			}
 		}

@@ -22,9 +22,6 @@ type Doubt struct {
 	AllowList bool
 }
 
-// Drops returns where a packet is dropped for sure: nowhere, or in one chain, or in several.
-func (s *Ruleset) Drops(p Packet) []Drop { return s.Follow(p, nil).Drops }
-
 // Follow takes a packet through all chains, in the kernel's order. addrs has the addresses of each
 // interface, which decide where a packet goes after DNAT. If the packet's remote address is not set,
 // rules that only block particular addresses cause no doubt.

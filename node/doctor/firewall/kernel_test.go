@@ -115,7 +115,7 @@ func TestSharedTables(t *testing.T) {
 		const refusedAfter, patience = 100 * time.Millisecond, 5 * time.Second
 		p := Packet{Hook: Input, In: "lo", Src: addr, Dst: addr, Proto: 6, DPort: 80, Flags: "syn",
 			State: "new"}
-		drops := parseOutput(t, "nft", "iptables", "ip6tables").Drops(p)
+		drops := parseOutput(t, "nft", "iptables", "ip6tables").Follow(p, nil).Drops
 		if c.remedy == "" {
 			if len(drops) > 0 || !connects(patience) {
 				t.Errorf("%s: the client must connect, and %d chains are said to drop it", c.name, len(drops))

@@ -24,9 +24,6 @@ func Instant() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// Uptime is the time since this host was started.
-func Uptime() time.Duration { return Instant() }
-
 // Alarm rings at an instant of the driver's clock. Go's own timers are rounded to milliseconds on
 // their way through epoll(7), wake up twice for that, and do not count the time of a suspension.
 type Alarm struct {

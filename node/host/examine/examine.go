@@ -87,19 +87,6 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 	return f
 }
 
-// DataPath runs the checks that find lost client traffic. It sends nothing on the network.
-func DataPath(ctx context.Context, cfg *config.Config) []doctor.Finding {
-	findings, _ := ClientPath(ctx, cfg)
-	return findings
-}
-
-// ClientPath is DataPath, and also returns the vip_probe ports that a DNAT, redirect or TPROXY rule
-// translates, or may translate. Those need no local listener.
-func ClientPath(ctx context.Context,
-	cfg *config.Config) (findings []doctor.Finding, redirected []netip.AddrPort) {
-	return doctor.ClientPath(doctor.Case{Config: cfg}, ClientFacts(ctx, cfg))
-}
-
 // ClientFacts gathers what doctor.ClientPath needs.
 func ClientFacts(ctx context.Context, cfg *config.Config) (f doctor.Facts) {
 	ctx, cancel := context.WithTimeout(ctx, Limit)

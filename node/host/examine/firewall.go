@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
@@ -35,22 +34,6 @@ var dumps = []struct {
 	{"ip6tables", []string{"ip6tables-save"}, ""},
 	{"iptables-legacy", []string{"iptables-legacy-save"}, "ip_tables_names"},
 	{"ip6tables-legacy", []string{"ip6tables-legacy-save"}, "ip6_tables_names"},
-}
-
-// Firewall returns the host's rules, as far as they can be read, and the addresses of each interface.
-func Firewall(ctx context.Context) (rules *firewall.Ruleset, addrs map[string][]netip.Prefix) {
-	var f doctor.Facts
-	interfaces(&f)
-	firewalls(ctx, &f)
-	addrs = map[string][]netip.Prefix{}
-	for name, i := range f.Interfaces {
-		addrs[name] = i.Addrs
-	}
-	rules, err := firewall.Parse(f.Firewall)
-	if err != nil {
-		return &firewall.Ruleset{}, addrs
-	}
-	return rules, addrs
 }
 
 func firewalls(ctx context.Context, f *doctor.Facts) {

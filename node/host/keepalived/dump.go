@@ -222,16 +222,6 @@ type Snapshot struct {
 	readers readers
 }
 
-// Render makes the text of a dump that has only instances and routers.
-func (k Dump) Render(list []node.Detail, heard []node.HeardRouter) ([]byte, error) {
-	return Snapshot{Instances: list, Heard: heard}.Render(k)
-}
-
-// Write writes a dump that has only instances and routers.
-func (k Dump) Write(dir string, list []node.Detail, heard []node.HeardRouter) (string, error) {
-	return Snapshot{Instances: list, Heard: heard}.Write(k, dir)
-}
-
 // Render makes the text of a dump.
 func (s Snapshot) Render(k Dump) ([]byte, error) {
 	var b strings.Builder

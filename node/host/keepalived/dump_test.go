@@ -56,7 +56,7 @@ func TestDump(t *testing.T) {
 	// what somebody may do in /tmp
 	hosttest.Must(t, os.Symlink(precious, filepath.Join(dir, "keepalived.json")))
 	for _, k := range []Dump{Data, Stats, JSON} {
-		path, err := k.Write(dir, m.Details(), m.Census(0))
+		path, err := Snapshot{Instances: m.Details(), Heard: m.Census(0)}.Write(k, dir)
 		hosttest.Must(t, err)
 		if text := hosttest.ReadAll(path); strings.Contains(text, "hushhush") {
 			t.Errorf("%s shows the password:\n%s", k, text)
@@ -127,7 +127,7 @@ func TestDumpRoutes(t *testing.T) {
 		Addrs: []netip.Prefix{netip.MustParsePrefix("10.9.0.1/24")}})
 	m.Step(0, node.Link{Name: "vrrp.51", Exists: true, Up: true})
 	m.Step(400*time.Millisecond, node.Tick{})
-	b, err := JSON.Render(m.Details(), nil)
+	b, err := Snapshot{Instances: m.Details()}.Render(JSON)
 	hosttest.Must(t, err)
 	var got []struct {
 		Data struct {
@@ -176,14 +176,14 @@ func TestDumpBackup(t *testing.T) {
 		Src: netip.MustParseAddr("10.9.0.9"), Dst: group, VRID: 50, Version: 2,
 		Priority: 100, Interval: time.Second, Auth: vrrp.AuthPass,
 		VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.200")}, Packets: 3})
-	b, err := JSON.Render(m.Details(), nil)
+	b, err := Snapshot{Instances: m.Details()}.Render(JSON)
 	hosttest.Must(t, err)
 	for _, want := range []string{`"master_priority":50,`, `"adver_int":0.5,"master_adver_int":0.2,`} {
 		if !strings.Contains(string(b), want) {
 			t.Errorf("%s lacks %s", b, want)
 		}
 	}
-	b, err = Data.Render(m.Details(), m.Census(0))
+	b, err = Snapshot{Instances: m.Details(), Heard: m.Census(0)}.Render(Data)
 	hosttest.Must(t, err)
 	for _, want := range []string{"   Master router = 10.9.0.1\n   Master priority = 50\n   Master advert int = 0.20 sec\n",
 		"------< VRRP routers heard >------\n eth0 VRID 50: 10.9.0.9 (02:00:00:00:00:09) version 2 priority 100 interval 1s auth pass for 10.9.0.200, not configured here, 3 adverts, the last at ",

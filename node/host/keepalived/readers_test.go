@@ -29,7 +29,7 @@ func TestExporterFields(t *testing.T) {
 			Status: node.InstanceStatus{Name: "V", State: "FAULT", Detail: "two\nlines"}}
 		d.Counters.AdvertsReceived, d.Counters.AdvertsSent = 1, 2
 		render := func(k Dump) []byte {
-			text, err := k.Render([]node.Detail{d}, nil)
+			text, err := Snapshot{Instances: []node.Detail{d}}.Render(k)
 			hosttest.Must(t, err)
 			return text
 		}

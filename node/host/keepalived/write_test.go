@@ -21,7 +21,7 @@ func TestCloseWrite(t *testing.T) {
 	_, err = unix.InotifyAddWatch(fd, dir, unix.IN_CLOSE_WRITE)
 	hosttest.Must(t, err)
 	for _, k := range []Dump{Data, Stats, JSON} {
-		_, err := k.Write(dir, nil, nil)
+		_, err := Snapshot{}.Write(k, dir)
 		hosttest.Must(t, err)
 		event := make([]byte, 4096)
 		n, err := unix.Read(fd, event)

@@ -236,13 +236,6 @@ type FirewallResult struct {
 	Table string
 }
 
-// Busy says whether a note waits to be written.
-func (q *Installer) Busy() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.unsaved
-}
-
 func (q *Installer) kick() { nowait.Signal(q.wake) }
 
 // Close carries out what is queued, except announcements, and returns what could not be done.

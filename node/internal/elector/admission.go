@@ -82,11 +82,6 @@ func (i *instance) updateDialects(e *Elector, c *config.Instance, g *config.Glob
 	}
 }
 
-// Alike reports whether adverts have the same format in all generations that members may be running.
-func (e *Elector) Alike() bool {
-	return !slices.ContainsFunc(e.instances, func(i *instance) bool { return len(i.formats.Dialects.Former) > 0 })
-}
-
 // traffic is what an instance has received.
 type traffic struct {
 	at       time.Duration // the last packet

@@ -125,7 +125,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.Claims:
 		e.peerClaims(ev)
 	case event.Sought:
-		e.probeSegment(ev.AskWitnesses)
+		e.probeSegment(ev.PeerQuery)
 	case event.Answered:
 		e.neighbourAnswered(ev)
 	case event.PingReply:

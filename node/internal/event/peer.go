@@ -59,7 +59,7 @@ type Neighbour struct {
 type Neighbours struct{ List []Neighbour }
 
 // Sought is another director's query with Seek.
-type Sought struct{ AskWitnesses }
+type Sought struct{ PeerQuery }
 
 // AskSegment sends an ARP or ND probe that changes no host's cache. Replies arrive as Claimed.
 type AskSegment struct {
@@ -85,7 +85,7 @@ type ARPObservation struct {
 
 // Claims is another director's query with Priority or Yielded, or one to all members that this director has
 // answered with Owns.
-type Claims struct{ AskWitnesses }
+type Claims struct{ PeerQuery }
 
 // PeerQuery asks other directors about an instance; peers.Kind lists the purposes. Each director that
 // answers causes a PeerReply, and nothing waits for the others.
@@ -111,9 +111,6 @@ type PeerQuery struct {
 	// Routine says that a PingReply is answer enough, so the driver may try the ping first.
 	Routine bool `json:"-"`
 }
-
-// AskWitnesses is the name of the embedded field of Claims and Sought, which is public API.
-type AskWitnesses = PeerQuery
 
 // PeerReply is one director's answer, from its Elector.Testify.
 type PeerReply struct {

@@ -37,9 +37,6 @@ func NewNetwork(seed uint64, s *sched.Scheduler, log *journal.Log, changed func(
 	return &Network{seed: seed, sched: s, log: log, changed: changed, build: wire.NewBuilder()}
 }
 
-// Builder returns the network's frame builder.
-func (nw *Network) Builder() *wire.Builder { return nw.build }
-
 // Frames is the number of frames delivered.
 func (nw *Network) Frames() uint64 { return nw.frames }
 

@@ -17,7 +17,6 @@ const ConnTimeout = 15 * time.Second
 
 // Run is the record of a run.
 type Run struct {
-	Now        time.Duration
 	Journal    []journal.Event
 	Conditions []timeline.Condition
 	Faults     []Fault

@@ -72,10 +72,10 @@ func (w *worker) answerPeer(q control.Question) {
 		reply := w.machine.Testify(now, ask)
 		out = append(out, reply)
 		if ask.Priority > 0 || ask.Yielded > 0 || reply.Owns && ask.Of == "" {
-			w.loop.Step(node.Claims{AskWitnesses: ask})
+			w.loop.Step(node.Claims{PeerQuery: ask})
 		}
 		if ask.Seek {
-			w.loop.Step(node.Sought{AskWitnesses: ask})
+			w.loop.Step(node.Sought{PeerQuery: ask})
 		}
 	}
 	go w.loop.Queries().Reply(q.ID, out, nil)
