@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/netip"
 	"time"
+
+	"quorate/internal/base/inetsum"
 )
 
 // Layout, network byte order (RFC 3768 5.1, RFC 9568 5.1):
@@ -145,7 +147,7 @@ func (a *Advert) AppendForm(dst []byte, src, dstIP netip.Addr, form ChecksumForm
 		dst = append(dst, a.AuthData[:]...)
 	}
 	msg := dst[start:]
-	sum := onesSum(0, msg)
+	sum := inetsum.Add(0, msg)
 	if a.Version == 3 && (size == 16 || form != ChecksumMessage) {
 		if form == ChecksumOldUnicast && size == 4 {
 			dstIP = group4
@@ -157,7 +159,7 @@ func (a *Advert) AppendForm(dst []byte, src, dstIP netip.Addr, form ChecksumForm
 		}
 		sum = pseudoSum(sum, src, dstIP, len(msg))
 	}
-	binary.BigEndian.PutUint16(msg[6:], ^fold(sum))
+	binary.BigEndian.PutUint16(msg[6:], inetsum.Finish(sum))
 	return dst, nil
 }
 
@@ -318,23 +320,23 @@ func (a *Advert) addresses(payload []byte, count, size int) {
 
 // verify checks the checksum in every form its version and family allow.
 func (a *Advert) verify(payload []byte, src, dst netip.Addr, size int) error {
-	sum := onesSum(0, payload)
+	sum := inetsum.Add(0, payload)
 	if a.Version == 3 {
 		if !sameFamily(src, size) || !sameFamily(dst, size) {
 			return reject(RejectChecksum, "cannot verify the checksum: source %v or destination %v does "+
 				"not match the advert's address family", src, dst)
 		}
-		if fold(pseudoSum(sum, src, dst, len(payload))) == 0xffff {
+		if inetsum.Finish(pseudoSum(sum, src, dst, len(payload))) == 0 {
 			a.Checksum = ChecksumPseudo
 			return nil
 		}
 	}
-	if (a.Version == 2 || size == 4) && fold(sum) == 0xffff {
+	if (a.Version == 2 || size == 4) && inetsum.Finish(sum) == 0 {
 		a.Checksum = ChecksumMessage
 		return nil
 	}
 	if a.Version == 3 && size == 4 && !dst.IsMulticast() &&
-		fold(pseudoSum(sum, src, group4, len(payload))) == 0xffff {
+		inetsum.Finish(pseudoSum(sum, src, group4, len(payload))) == 0 {
 		a.Checksum = ChecksumOldUnicast
 		return nil
 	}
@@ -342,32 +344,11 @@ func (a *Advert) verify(payload []byte, src, dst netip.Addr, size int) error {
 		binary.BigEndian.Uint16(payload[6:]), a.Version)
 }
 
-// onesSum adds the 16-bit words of b, an odd last octet padded with zero (RFC 1071). The sum of
-// a whole IP packet cannot overflow 32 bits.
-func onesSum(sum uint32, b []byte) uint32 {
-	for len(b) >= 2 {
-		sum += uint32(b[0])<<8 | uint32(b[1])
-		b = b[2:]
-	}
-	if len(b) == 1 {
-		sum += uint32(b[0]) << 8
-	}
-	return sum
-}
-
 // pseudoSum adds source, destination, protocol and length: the IPv4 pseudo-header of RFC 793 3.1
 // or the IPv6 one of RFC 8200 8.1, whose words differ only in the addresses as the upper
 // half of the 32-bit length is zero.
 func pseudoSum(sum uint32, src, dst netip.Addr, length int) uint32 {
-	sum = onesSum(sum, src.AsSlice())
-	sum = onesSum(sum, dst.AsSlice())
+	sum = inetsum.Add(sum, src.AsSlice())
+	sum = inetsum.Add(sum, dst.AsSlice())
 	return sum + ProtocolNumber + uint32(length)
-}
-
-// fold brings the carries back in until 16 bits are left.
-func fold(sum uint32) uint16 {
-	for sum>>16 != 0 {
-		sum = sum>>16 + sum&0xffff
-	}
-	return uint16(sum)
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"quorate/internal/base/inetsum"
 )
 
 func ahConfig() Config {
@@ -314,7 +316,7 @@ func TestWhole(t *testing.T) {
 	}
 }
 
-func onesSumOf(b []byte) uint16 { return fold(onesSum(0, b)) }
+func onesSumOf(b []byte) uint16 { return ^inetsum.Of(b) }
 
 // TestStartupDelay: deaf and silent until it is over.
 func TestStartupDelay(t *testing.T) {

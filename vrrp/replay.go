@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"quorate/internal/base/inetsum"
 )
 
 // SetClock tells what the wall clock shows at this instant, as time since 1970. Only auth_hmac
@@ -195,7 +197,7 @@ func (i *Instance) sign(d *dialect, out []outgoing) {
 		h.append(trailer[:0])
 		if i.src.Is6() {
 			b[6], b[7] = 0, 0
-			binary.BigEndian.PutUint16(b[6:], ^fold(pseudoSum(onesSum(0, b), i.src, out[n].dst, len(b))))
+			binary.BigEndian.PutUint16(b[6:], inetsum.Finish(pseudoSum(inetsum.Add(0, b), i.src, out[n].dst, len(b))))
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"net/netip"
+
+	"quorate/internal/base/inetsum"
 )
 
 var (
@@ -105,7 +107,7 @@ func (i *Instance) seal(d *dialect, b []byte) {
 	head := b[:20]
 	binary.BigEndian.PutUint16(head[4:], i.ipID)
 	head[10], head[11] = 0, 0
-	binary.BigEndian.PutUint16(head[10:], ^fold(onesSum(0, head)))
+	binary.BigEndian.PutUint16(head[10:], inetsum.Of(head))
 	src := i.src.As4()
 	h := AH{SPI: binary.BigEndian.Uint32(src[:]), Sequence: d.seq}
 	h.Append(b[20:20])

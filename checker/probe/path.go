@@ -15,6 +15,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
+	"quorate/internal/base/inetsum"
 )
 
 var _ = register("PATH_CHECK", path)
@@ -190,29 +191,16 @@ func (s *pathSocket) send(flags byte, seq uint32) error {
 	src, dst := s.from.Addr().As4(), s.front.Addr().As4()
 	copy(p[12:], src[:])
 	copy(p[16:], dst[:])
-	binary.BigEndian.PutUint16(p[10:], checksum(p[:20], 0))
+	binary.BigEndian.PutUint16(p[10:], inetsum.Of(p[:20]))
 	t := p[20:]
 	binary.BigEndian.PutUint16(t[0:], s.from.Port())
 	binary.BigEndian.PutUint16(t[2:], s.front.Port())
 	binary.BigEndian.PutUint32(t[4:], seq)
 	t[12], t[13] = 5<<4, flags
 	binary.BigEndian.PutUint16(t[14:], 1024)
-	pseudo := uint32(unix.IPPROTO_TCP + len(t))
-	for k := 12; k < 20; k += 2 {
-		pseudo += uint32(binary.BigEndian.Uint16(p[k:]))
-	}
-	binary.BigEndian.PutUint16(t[16:], checksum(t, pseudo))
+	pseudo := inetsum.Add(uint32(unix.IPPROTO_TCP+len(t)), p[12:20])
+	binary.BigEndian.PutUint16(t[16:], inetsum.Finish(inetsum.Add(pseudo, t)))
 	return unix.Sendto(s.fd, p, 0, &s.to)
-}
-
-func checksum(b []byte, sum uint32) uint16 {
-	for k := 0; k+1 < len(b); k += 2 {
-		sum += uint32(binary.BigEndian.Uint16(b[k:]))
-	}
-	for sum>>16 != 0 {
-		sum = sum>>16 + sum&0xffff
-	}
-	return ^uint16(sum)
 }
 
 // answer waits for the server's first packet and returns its flags, 0 for none. What would become a

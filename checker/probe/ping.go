@@ -17,6 +17,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
+	"quorate/internal/base/inetsum"
 )
 
 var _ = register("PING_CHECK", ping)
@@ -67,7 +68,7 @@ func echo(ctx context.Context, c *config.Check, end time.Time) error {
 	request := make([]byte, head+24)
 	_, _ = rand.Read(request[4:]) // never fails
 	request[0] = requestType
-	binary.BigEndian.PutUint16(request[2:], checksum(request, 0)) // for IPv6, the kernel replaces it
+	binary.BigEndian.PutUint16(request[2:], inetsum.Of(request)) // for IPv6, the kernel replaces it
 	var dst net.Addr = &net.IPAddr{IP: to.AsSlice(), Zone: to.Zone()}
 	if _, datagram := conn.(*net.UDPConn); datagram {
 		dst = net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 0))

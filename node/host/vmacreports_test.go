@@ -17,6 +17,7 @@ import (
 	"github.com/mdlayher/packet"
 	"github.com/vishvananda/netlink"
 
+	"quorate/internal/base/inetsum"
 	"quorate/internal/harness/testenv"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/neigh"
@@ -181,7 +182,7 @@ func (p switchPort) query(version int) {
 	}
 	addrs := slices.Concat(netip.MustParseAddr("fe80::99").AsSlice(), neigh.AllNodes.AsSlice())
 	pseudo := slices.Concat(addrs, []byte{0, 0, 0, byte(len(body)), 0, 0, 0, neigh.ProtocolICMPv6}, body)
-	binary.BigEndian.PutUint16(body[2:], neigh.Checksum(pseudo))
+	binary.BigEndian.PutUint16(body[2:], inetsum.Of(pseudo))
 	to := neigh.MulticastMAC(neigh.AllNodes)
 	f := slices.Concat(to[:], []byte{2, 0, 0, 0, 0, 0x99, 0x86, 0xdd},
 		[]byte{0x60, 0, 0, 0, 0, byte(8 + len(body)), 0, 1}, addrs,

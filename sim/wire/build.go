@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"slices"
+
+	"quorate/internal/base/inetsum"
 )
 
 // Builder makes frames, each in memory of its own. gopacket would be too slow for the adverts of a
@@ -31,7 +33,7 @@ func ipv4Header(h IP) (b [ipv4Min]byte) {
 func finishIPv4(header []byte, payloadLen int) {
 	binary.BigEndian.PutUint16(header[2:], uint16(len(header)+payloadLen))
 	header[10], header[11] = 0, 0
-	binary.BigEndian.PutUint16(header[10:], checksum(header))
+	binary.BigEndian.PutUint16(header[10:], inetsum.Of(header))
 }
 
 // Raw builds a frame around a given IPv4 header. It sets the length and the checksum, as Linux does
@@ -69,7 +71,7 @@ func EchoMessage(e Echo, six bool) []byte {
 	switch {
 	case !six:
 		m[0] = e.Type
-		binary.BigEndian.PutUint16(m[2:], checksum(m))
+		binary.BigEndian.PutUint16(m[2:], inetsum.Of(m))
 	case e.Type == EchoReply:
 		m[0] = echoReply6
 	default:

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+
+	"quorate/internal/base/inetsum"
 )
 
 // MAC is an Ethernet address.
@@ -141,7 +143,7 @@ func parseIPv4(b []byte) (IP, []byte, error) {
 		return IP{}, nil, ErrHeader
 	case total > len(b):
 		return IP{}, nil, ErrShort
-	case checksum(b[:ihl]) != 0:
+	case inetsum.Of(b[:ihl]) != 0:
 		return IP{}, nil, ErrChecksum
 	case binary.BigEndian.Uint16(b[6:8])&0x3fff != 0: // more fragments, or offset
 		return IP{}, nil, ErrFragment
@@ -160,25 +162,8 @@ func ParseEcho(b []byte) (Echo, error) {
 	if b[0] != EchoRequest && b[0] != EchoReply || b[1] != 0 {
 		return Echo{}, ErrHeader
 	}
-	if checksum(b) != 0 {
+	if inetsum.Of(b) != 0 {
 		return Echo{}, ErrChecksum
 	}
 	return Echo{Type: b[0], ID: binary.BigEndian.Uint16(b[4:6]), Seq: binary.BigEndian.Uint16(b[6:8])}, nil
-}
-
-// checksum is the Internet checksum (RFC 1071); zero over data that holds a right one.
-func checksum(b []byte) uint16 { return checksumOver(0, b) }
-
-// checksumOver continues the sum of what precedes b.
-func checksumOver(sum uint32, b []byte) uint16 {
-	for ; len(b) >= 2; b = b[2:] {
-		sum += uint32(b[0])<<8 | uint32(b[1])
-	}
-	if len(b) == 1 {
-		sum += uint32(b[0]) << 8
-	}
-	for sum>>16 != 0 {
-		sum = sum&0xffff + sum>>16
-	}
-	return ^uint16(sum)
 }

@@ -3,6 +3,8 @@ package wire
 import (
 	"encoding/binary"
 	"net/netip"
+
+	"quorate/internal/base/inetsum"
 )
 
 // Numbers of IPv6 and its neighbour discovery (RFC 8200, RFC 4443, RFC 4861).
@@ -54,8 +56,7 @@ func (m MAC) LinkLocal() netip.Addr {
 func sum6(src, dst netip.Addr, proto uint8, message []byte) uint16 {
 	from, to := src.As16(), dst.As16()
 	sum := uint32(len(message)) + uint32(proto)
-	sum += uint32(^checksum(from[:])) + uint32(^checksum(to[:])) // sums of parts of even length add up
-	return checksumOver(sum, message)
+	return inetsum.Finish(inetsum.Add(inetsum.Add(inetsum.Add(sum, from[:]), to[:]), message))
 }
 
 // packet6 builds an IPv6 packet; a message of ICMPv6 is summed.

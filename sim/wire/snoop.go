@@ -5,6 +5,8 @@ import (
 	"maps"
 	"net/netip"
 	"time"
+
+	"quorate/internal/base/inetsum"
 )
 
 // IGMP, as far as a switch that looks at it needs it.
@@ -96,7 +98,7 @@ func (s *snooping) learn(now time.Duration, port int, frame []byte) {
 		return
 	}
 	_, m, err := parseIPv4(ip)
-	if err != nil || len(m) < 8 || checksum(m) != 0 {
+	if err != nil || len(m) < 8 || inetsum.Of(m) != 0 {
 		return
 	}
 	set := func(group []byte, in bool) {
@@ -147,7 +149,7 @@ func (l *LAN) Query(b *Builder, sender netip.Addr, every time.Duration) (frame [
 // QueryOf reports whether an IGMP message is a general query, and within what time it wants its
 // answers.
 func QueryOf(message []byte) (within time.Duration, ok bool) {
-	if len(message) < 8 || message[0] != igmpQuery || checksum(message) != 0 ||
+	if len(message) < 8 || message[0] != igmpQuery || inetsum.Of(message) != 0 ||
 		[4]byte(message[4:8]) != [4]byte{} {
 		return 0, false
 	}
@@ -170,7 +172,7 @@ func (b *Builder) Report(src MAC, from, group netip.Addr, join bool) []byte {
 // igmp wraps a message, whose check sum it sets: TTL 1, router alert, precedence of network control
 // (RFC 3376 4).
 func (b *Builder) igmp(src MAC, from, to netip.Addr, m []byte) []byte {
-	binary.BigEndian.PutUint16(m[2:], checksum(m))
+	binary.BigEndian.PutUint16(m[2:], inetsum.Of(m))
 	header := ipv4Header(IP{TOS: 0xc0, TTL: 1, Protocol: ProtoIGMP, Src: from, Dst: to})
 	header[0]++ // one word of options
 	return b.Raw(MulticastMAC(to), src, binary.BigEndian.AppendUint32(header[:], routerAlert), m)

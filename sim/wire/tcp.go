@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"slices"
+
+	"quorate/internal/base/inetsum"
 )
 
 // ProtoTCP is TCP's IP protocol number.
@@ -48,7 +50,7 @@ func FillSegment(b []byte, src, dst netip.Addr, t TCP) {
 	binary.BigEndian.PutUint32(b[8:], t.Ack)
 	b[12], b[13] = tcpMin/4<<4, t.Flags
 	binary.BigEndian.PutUint16(b[14:], 0xffff)
-	binary.BigEndian.PutUint16(b[16:], checksumOver(pseudo(src, dst, len(b)), b))
+	binary.BigEndian.PutUint16(b[16:], inetsum.Finish(inetsum.Add(pseudo(src, dst, len(b)), b)))
 }
 
 // ParseTCP reads a segment that was carried from src to dst. Options are skipped; data is part of
@@ -63,7 +65,7 @@ func ParseTCP(src, dst netip.Addr, b []byte) (t TCP, data []byte, err error) {
 		return t, nil, ErrHeader
 	case n > len(b):
 		return t, nil, ErrShort
-	case checksumOver(pseudo(src, dst, len(b)), b) != 0:
+	case inetsum.Finish(inetsum.Add(pseudo(src, dst, len(b)), b)) != 0:
 		return t, nil, ErrChecksum
 	}
 	return tcpHeader(b), b[n:], nil
@@ -95,14 +97,14 @@ func Refused(h IP, segment []byte) []byte {
 	icmp, ip := [icmpHeader]byte{icmpUnreachable, codePort}, ipv4Header(h)
 	finishIPv4(ip[:], len(segment))
 	b := slices.Concat(icmp[:], ip[:], segment[:8])
-	binary.BigEndian.PutUint16(b[2:], checksum(b))
+	binary.BigEndian.PutUint16(b[2:], inetsum.Of(b))
 	return b
 }
 
 // ParseRefused returns source and destination of the TCP packet that an ICMP message "port
 // unreachable" gives back; false for any other message.
 func ParseRefused(b []byte) (src, dst netip.AddrPort, ok bool) {
-	if len(b) < icmpHeader+ipv4Min+8 || b[0] != icmpUnreachable || b[1] != codePort || checksum(b) != 0 {
+	if len(b) < icmpHeader+ipv4Min+8 || b[0] != icmpUnreachable || b[1] != codePort || inetsum.Of(b) != 0 {
 		return src, dst, false
 	}
 	ip := b[icmpHeader:]

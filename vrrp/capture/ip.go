@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"strconv"
+
+	"quorate/internal/base/inetsum"
 )
 
 // IP protocols and extension headers of interest (besides those of package vrrp).
@@ -69,7 +71,7 @@ func readIPv4(b []byte, cut bool) (ip ipPacket, ok bool) {
 		ip.frag = &fragment{id: uint32(ip.id), offset: int(part&0x1fff) * 8, more: part&0x2000 != 0}
 	}
 	switch {
-	case checksum(b[:head]) != 0:
+	case inetsum.Of(b[:head]) != 0:
 		ip.fault = &fault{"ip_checksum", "checksum of the IPv4 header is wrong"}
 	case total > len(b):
 		ip.fault = short(total, len(b), cut)
@@ -212,7 +214,7 @@ func (d *Decoder) join(p *packet) (frames []int, whole bool) {
 	if h := p.ip.header; len(h) > 0 { // as the host hands it to the router
 		binary.BigEndian.PutUint16(h[2:], uint16(len(h)+q.size))
 		h[6], h[7], h[10], h[11] = 0, 0, 0, 0
-		binary.BigEndian.PutUint16(h[10:], checksum(h))
+		binary.BigEndian.PutUint16(h[10:], inetsum.Of(h))
 	}
 	return q.frames, true
 }

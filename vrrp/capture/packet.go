@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"quorate/internal/base/inetsum"
 	"quorate/vrrp"
 )
 
@@ -333,27 +334,7 @@ func (p *packet) readNA() {
 	p.what = fmt.Sprintf("%s: %v is at %v", kind, target, p.mac)
 }
 
-// checksum is the Internet checksum (RFC 1071), zero over data that holds a right one.
-func checksum(b []byte) uint16 { return ^fold(sum16(0, b)) }
-
 func icmp6Sum(src, dst netip.Addr, b []byte) uint16 {
 	s, d := src.As16(), dst.As16()
-	return ^fold(sum16(sum16(sum16(uint32(len(b))+protoICMPv6, s[:]), d[:]), b))
-}
-
-func sum16(sum uint32, b []byte) uint32 {
-	for ; len(b) >= 2; b = b[2:] {
-		sum += uint32(b[0])<<8 | uint32(b[1])
-	}
-	if len(b) == 1 {
-		sum += uint32(b[0]) << 8
-	}
-	return sum
-}
-
-func fold(sum uint32) uint16 {
-	for sum>>16 != 0 {
-		sum = sum>>16 + sum&0xffff
-	}
-	return uint16(sum)
+	return inetsum.Finish(inetsum.Add(inetsum.Add(inetsum.Add(uint32(len(b))+protoICMPv6, s[:]), d[:]), b))
 }

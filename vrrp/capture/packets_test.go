@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/base/inetsum"
 	"quorate/vrrp"
 )
 
@@ -37,7 +38,7 @@ func ip4(src, dst netip.Addr, ttl, proto uint8, payload []byte, edit func(h []by
 	}
 	h[0] = 0x40 | byte(len(h)/4)
 	binary.BigEndian.PutUint16(h[2:], uint16(len(h)+len(payload)))
-	sum := checksum(h)
+	sum := inetsum.Of(h)
 	h[10], h[11] = byte(sum>>8), byte(sum)
 	return append(h, payload...)
 }
@@ -242,7 +243,7 @@ var (
 func messageOnly(m []byte) []byte {
 	return edited(m, func(b []byte) {
 		b[6], b[7] = 0, 0
-		sum := checksum(b)
+		sum := inetsum.Of(b)
 		b[6], b[7] = byte(sum>>8), byte(sum)
 	})
 }

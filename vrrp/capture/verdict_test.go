@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorate/internal/base/inetsum"
 	"quorate/vrrp"
 )
 
@@ -108,7 +109,7 @@ func TestAH(t *testing.T) {
 
 func fixIP(ip []byte) {
 	ip[10], ip[11] = 0, 0
-	sum := checksum(ip[:20])
+	sum := inetsum.Of(ip[:20])
 	ip[10], ip[11] = byte(sum>>8), byte(sum)
 }
 

@@ -21,8 +21,8 @@ const module = "quorate"
 // row of its own is part of X: it has the rules of X, and the parts of X may import each other. The top-level internal
 // folder has the rules of layers_test.go. Any other package without a row fails the test.
 var layer = map[string][]string{
-	"vrrp":                       {},
-	"vrrp/capture":               {"vrrp"},
+	"vrrp":                       {"internal/base/inetsum"},
+	"vrrp/capture":               {"internal/base/inetsum", "vrrp"},
 	"config":                     {"internal/base/textfile"},
 	"config/diff":                {"config"},
 	"checker":                    {},
@@ -96,7 +96,7 @@ var layer = map[string][]string{
 		"node", "cluster", "cluster/flows", "cluster/holder", "ipvs"},
 	"cmd/clusterbgp":    {"node/host/supervisor", "node/host/speaker"},
 	"node/host/speaker": {"node/host/supervisor", "node/announce"},
-	"sim/wire":          {},
+	"sim/wire":          {"internal/base/inetsum"},
 	"sim/scenario":      {"internal/base/textfile", "sim/wire", "node", "vrrp"},
 	"sim": {"internal/rules/isolation",
 		"internal/rules/stranded", "internal/rules/clients", "internal/rules/fitness", "internal/rules/heal", "internal/rules/pathcheck",

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/base/inetsum"
 	"quorate/node"
 	"quorate/node/host/internal/neigh"
 	"quorate/vrrp"
@@ -144,7 +145,7 @@ func Parse(f []byte, six bool) (vrrp.Packet, bool) {
 			head = int(b[0]&15) * 4
 		}
 		if head < 20 || head > len(b) || binary.BigEndian.Uint16(b[6:])&0x3fff != 0 ||
-			neigh.Checksum(b[:head]) != 0 {
+			inetsum.Of(b[:head]) != 0 {
 			return vrrp.Packet{}, false
 		}
 		return ParseIPv4(b)
@@ -184,7 +185,7 @@ func appendFrame(b []byte, dst, mac [6]byte, p vrrp.Packet) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(20+len(p.Payload)))
 	b = append(b, 0, 0, 0, 0, vrrp.TTL, vrrp.ProtocolNumber, 0, 0)
 	b = append(append(b, src[:]...), to[:]...)
-	binary.BigEndian.PutUint16(b[start+10:], neigh.Checksum(b[start:start+20]))
+	binary.BigEndian.PutUint16(b[start+10:], inetsum.Of(b[start:start+20]))
 	return append(b, p.Payload...)
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/base/inetsum"
 	"quorate/internal/harness/poll"
 	"quorate/internal/harness/testenv"
 )
@@ -248,7 +249,7 @@ func (p *tap) Put(src, dst string, ttl, proto byte, payload string) {
 	s, d := netip.MustParseAddr(src).As4(), netip.MustParseAddr(dst).As4()
 	ip := []byte{0x45, 0xc0, 0, byte(20 + len(payload)), 0, 1, 0, 0, ttl, proto, 0, 0}
 	ip = append(append(ip, s[:]...), d[:]...)
-	binary.BigEndian.PutUint16(ip[10:], sum(ip))
+	binary.BigEndian.PutUint16(ip[10:], inetsum.Of(ip))
 	f := append(append(append([]byte(nil), mac...), 2, 0, 0, 0, 0, 2, 8, 0), ip...)
 	_, err := p.C.WriteTo(append(f, payload...), &packet.Addr{HardwareAddr: mac})
 	Must(p.t, err)

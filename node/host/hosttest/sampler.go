@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"quorate/internal/base/inetsum"
+
 	"github.com/mdlayher/packet"
 	"golang.org/x/sys/unix"
 )
@@ -142,9 +144,9 @@ func questions4(vip, from netip.Addr, self [6]byte, stations [][6]byte) (frames 
 		from.AsSlice(), make([]byte, 6), vip.AsSlice()))
 	for _, mac := range stations {
 		ip := slices.Concat([]byte{0x45, 0, 0, 28, 0, 0, 0, 0, 64, 1, 0, 0}, from.AsSlice(), vip.AsSlice())
-		binary.BigEndian.PutUint16(ip[10:], sum(ip))
+		binary.BigEndian.PutUint16(ip[10:], inetsum.Of(ip))
 		echo := []byte{8, 0, 0, 0, 0, 1, 0, 1}
-		binary.BigEndian.PutUint16(echo[2:], sum(echo))
+		binary.BigEndian.PutUint16(echo[2:], inetsum.Of(echo))
 		frames = append(frames, slices.Concat(mac[:], self[:], []byte{8, 0}, ip, echo))
 	}
 	return frames
@@ -154,7 +156,7 @@ func questions6(vip, from netip.Addr, self [6]byte, stations [][6]byte) (frames 
 	a := vip.As16()
 	frame := func(mac []byte, to netip.Addr, icmp []byte) []byte {
 		pseudo := slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, 0, 0, byte(len(icmp)), 0, 0, 0, 58})
-		binary.BigEndian.PutUint16(icmp[2:], sum(append(pseudo, icmp...)))
+		binary.BigEndian.PutUint16(icmp[2:], inetsum.Of(append(pseudo, icmp...)))
 		return slices.Concat(mac, self[:], []byte{0x86, 0xdd, 0x60, 0, 0, 0, 0, byte(len(icmp)), 58, 255},
 			from.AsSlice(), to.AsSlice(), icmp)
 	}
@@ -166,15 +168,4 @@ func questions6(vip, from netip.Addr, self [6]byte, stations [][6]byte) (frames 
 		frames = append(frames, frame(mac[:], vip, []byte{128, 0, 0, 0, 0, 1, 0, 1}))
 	}
 	return frames
-}
-
-func sum(b []byte) uint16 {
-	n := uint32(0)
-	for k := 0; k < len(b); k += 2 {
-		n += uint32(b[k])<<8 | uint32(b[k+1])
-	}
-	for n>>16 > 0 {
-		n = n&0xffff + n>>16
-	}
-	return ^uint16(n)
 }

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/base/inetsum"
 	"quorate/internal/base/nowait"
 	"quorate/node/host/frame"
-	"quorate/node/host/internal/neigh"
 )
 
 // pinger is a raw ICMP socket. The Driver keeps it out of Go's poller, so a reply wakes nobody.
@@ -72,7 +72,7 @@ func (p *pinger) send(to netip.Addr, ifindex, flags int) error {
 		return nowait.SendIP(p.fd, b[:], nil, to, ifindex, flags)
 	}
 	b[0] = echoRequest4
-	binary.BigEndian.PutUint16(b[2:], neigh.Checksum(b[:]))
+	binary.BigEndian.PutUint16(b[2:], inetsum.Of(b[:]))
 	return nowait.SendIP(p.fd, b[:], nil, to, 0, flags)
 }
 

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"quorate/internal/base/inetsum"
+
 	"github.com/mdlayher/arp"
 	"golang.org/x/sys/unix"
 )
@@ -53,17 +55,6 @@ func takeoverFrame(mac net.HardwareAddr, vip netip.Addr) []byte {
 	group := MulticastMAC(AllHosts)
 	header := slices.Concat([]byte{0x45, 0, 0, 28, 0, 0, 0x40, 0, 1, unix.IPPROTO_ICMP, 0, 0},
 		vip.AsSlice(), AllHosts.AsSlice())
-	binary.BigEndian.PutUint16(header[10:], Checksum(header))
+	binary.BigEndian.PutUint16(header[10:], inetsum.Of(header))
 	return slices.Concat(group[:], mac, []byte{8, 0}, header, []byte{ICMPEchoReply, 0, 0xff, 0xff, 0, 0, 0, 0})
-}
-
-// Checksum returns the Internet checksum (RFC 1071) of an even number of bytes. It is 0 if they include
-// their correct checksum.
-func Checksum(b []byte) uint16 {
-	var sum uint32
-	for ; len(b) >= 2; b = b[2:] {
-		sum += uint32(binary.BigEndian.Uint16(b))
-		sum = sum&0xffff + sum>>16
-	}
-	return ^uint16(sum)
 }

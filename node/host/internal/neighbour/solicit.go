@@ -13,6 +13,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/base/inetsum"
 	"quorate/node/host/frame"
 	"quorate/node/host/internal/neigh"
 )
@@ -114,7 +115,7 @@ func (q Question) pad(request []byte) []byte {
 		be.PutUint16(request[offLength:], uint16(len(body)))
 		be.PutUint16(body[2:], 0)
 		pseudo := be.AppendUint32(slices.Clone(request[offSource:offType]), uint32(len(body)))
-		be.PutUint16(body[2:], neigh.Checksum(slices.Concat(be.AppendUint32(pseudo, neigh.ProtocolICMPv6), body)))
+		be.PutUint16(body[2:], inetsum.Of(slices.Concat(be.AppendUint32(pseudo, neigh.ProtocolICMPv6), body)))
 	}
 	return append(request, make([]byte, missing())...)
 }

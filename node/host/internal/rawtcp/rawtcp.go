@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"quorate/internal/base/inetsum"
+
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 )
@@ -34,23 +36,13 @@ func Segment(from, to netip.AddrPort, seq, ack uint32, flags byte) []byte {
 	tcp[12], tcp[13] = byte(len(tcp)/4)<<4, flags
 	be.PutUint16(tcp[14:], Window)
 	addrs, size := slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice()), byte(len(tcp))
-	be.PutUint16(tcp[16:], checksum(slices.Concat(addrs, []byte{0, unix.IPPROTO_TCP, 0, size}, tcp)))
+	be.PutUint16(tcp[16:], inetsum.Of(slices.Concat(addrs, []byte{0, unix.IPPROTO_TCP, 0, size}, tcp)))
 	if to.Addr().Is6() {
 		return slices.Concat([]byte{0x60, 0, 0, 0, 0, size, unix.IPPROTO_TCP, hopLimit}, addrs, tcp)
 	}
 	ip := slices.Concat([]byte{0x45, 0, 0, IPv4Len + size, 0, 0, 0x40, 0, hopLimit, unix.IPPROTO_TCP, 0, 0}, addrs)
-	be.PutUint16(ip[10:], checksum(ip))
+	be.PutUint16(ip[10:], inetsum.Of(ip))
 	return append(ip, tcp...)
-}
-
-// checksum is the Internet checksum (RFC 1071) of an even number of bytes.
-func checksum(b []byte) uint16 {
-	var sum uint32
-	for ; len(b) > 1; b = b[2:] {
-		sum += uint32(binary.BigEndian.Uint16(b))
-		sum = sum&0xffff + sum>>16
-	}
-	return ^uint16(sum)
 }
 
 // Split returns the addresses and the TCP segment of an IP packet. The segment is nil if there is no whole header.

@@ -1,0 +1,2 @@
+// Package inetsum computes the Internet checksum (RFC 1071).
+package inetsum
