@@ -19,6 +19,24 @@ func ReplaceFile(path string, data []byte) error {
 	return SyncDir(filepath.Dir(path))
 }
 
+// ReplaceShared is like ReplaceFile for a file that several writers may replace at once. A crash can leave a
+// file named .tmp-* in the directory.
+func ReplaceShared(path string, data []byte, mode fs.FileMode) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".tmp-*")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name())
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
 // WriteSynced removes path, creates it with mode 0600 and syncs it. It does not follow a symbolic
 // link, because root also calls it in directories that the cluster worker can write.
 func WriteSynced(path string, data []byte) error {

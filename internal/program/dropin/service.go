@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"quorate/internal/base/durable"
 	"quorate/internal/base/nowait"
 )
 
@@ -48,20 +49,7 @@ func HasPredecessor() bool {
 
 // Follow makes the director of a state directory depend on the process of a PID file.
 func Follow(stateDir, pidFile string) error {
-	path := filepath.Join(stateDir, FollowsName)
-	f, err := os.CreateTemp(stateDir, FollowsName+".*")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(f.Name()) }()
-	_, err = f.WriteString(pidFile)
-	readable := func() error { return f.Chmod(0o644) } // the cluster worker is not root
-	for _, step := range []func() error{readable, f.Sync, f.Close, func() error { return os.Rename(f.Name(), path) }} {
-		if err == nil {
-			err = step()
-		}
-	}
-	return err
+	return durable.ReplaceShared(filepath.Join(stateDir, FollowsName), []byte(pidFile), 0o644) // the cluster worker is not root
 }
 
 // Follows returns the PID file on which the director of a state directory depends, or "".

@@ -321,32 +321,11 @@ func (s *Dir) oldName(n int64) string {
 }
 
 // write replaces a file whole and durably. The files hold passwords: mode 0600.
-func (s *Dir) write(path string, b []byte) (err error) {
+func (s *Dir) write(path string, b []byte) error {
 	if err := os.MkdirAll(s.Path, 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(s.Path, ".tmp-*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(f.Name())
-		}
-	}()
-	if _, err = f.Write(b); err == nil {
-		err = f.Sync()
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
-		return err
-	}
-	if err = os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return durable.SyncDir(s.Path)
+	return durable.ReplaceShared(path, b, 0o600)
 }
 
 // Staged is where generations lie that the cluster is about to activate, beside those that were.
