@@ -58,7 +58,7 @@ func (r reading) otherStatements() []Statement {
 }
 
 // sameSettings compares two values without their positions.
-func sameSettings[T any](a, b T) bool { return equalSettings(reflect.ValueOf(a), reflect.ValueOf(b)) }
+func sameSettings[T any](a, b T) bool { return Identical(reflect.ValueOf(a), reflect.ValueOf(b)) }
 
 // sameService compares two services without their real servers.
 func sameService(a, b VirtualServer, resized bool) bool {

@@ -273,7 +273,7 @@ func (d *decoder) shareChecks(v *VirtualServer) {
 			}
 			k.ConnectIP.V = netip.Addr{}
 			key := checkKey{k.Kind, k.ConnectPort.V}
-			if old := d.shared[key]; old != nil && equalSettings(reflect.ValueOf(old), reflect.ValueOf(k)) {
+			if old := d.shared[key]; old != nil && Identical(reflect.ValueOf(old), reflect.ValueOf(k)) {
 				*k = Check{} // its slab may live on, and must not pin the file's text
 				r.Checks[i], d.spareChecks = old, append(d.spareChecks, k)
 			} else {
@@ -293,31 +293,35 @@ func (k *Check) shareable() bool {
 		k.HTTP != nil && !slices.ContainsFunc(k.HTTP.URLs, func(u *URL) bool { return u.Regex.Set })
 }
 
-// equalSettings compares two values of the same type deeply, but ignores positions.
-func equalSettings(a, b reflect.Value) bool {
+var posType = reflect.TypeFor[Pos]()
+
+// Identical reports whether two values of one type are certain to differ in positions at most.
+func Identical(a, b reflect.Value) bool {
 	switch a.Kind() {
 	case reflect.Pointer:
-		return a.Equal(b) || !a.IsNil() && !b.IsNil() && equalSettings(a.Elem(), b.Elem())
-	case reflect.Slice:
+		return a.UnsafePointer() == b.UnsafePointer() || !a.IsNil() && !b.IsNil() && Identical(a.Elem(), b.Elem())
+	case reflect.Slice, reflect.Array:
 		if a.Len() != b.Len() {
 			return false
 		}
 		for i := range a.Len() {
-			if !equalSettings(a.Index(i), b.Index(i)) {
+			if !Identical(a.Index(i), b.Index(i)) {
 				return false
 			}
 		}
 		return true
 	case reflect.Struct:
-		if a.Type() == reflect.TypeFor[Pos]() {
+		if a.Type() == posType {
 			return true
 		}
 		for i := range a.NumField() {
-			if !equalSettings(a.Field(i), b.Field(i)) {
+			if !Identical(a.Field(i), b.Field(i)) {
 				return false
 			}
 		}
 		return true
+	case reflect.Map, reflect.Func, reflect.Interface:
+		return a.IsNil() && b.IsNil()
 	}
 	return a.Equal(b)
 }

@@ -218,6 +218,12 @@ func EventKinds() []EventKind {
 	return event.Kinds()
 }
 
+// Plural calls [event.Plural].
+func Plural(n int, noun string) string { return event.Plural(n, noun) }
+
+// Abridge calls [event.Abridge].
+func Abridge(names []string) string { return event.Abridge(names) }
+
 // Floating calls [event.Floating].
 func Floating(c *config.Config) (out []netip.Addr) {
 	return event.Floating(c)

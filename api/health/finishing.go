@@ -8,6 +8,7 @@ import (
 	"quorate/internal/rules/finishing"
 	"quorate/internal/rules/problem"
 	"quorate/internal/rules/stranded"
+	"quorate/node"
 )
 
 // mergeDrains adds the remarks about drain_connections. The report of a silent checker worker may be out of
@@ -43,7 +44,7 @@ func (s *Status) noteObstacles(owner string, drains []stranded.Drain) {
 	}
 	for _, p := range paths {
 		text := fmt.Sprintf("a move to %s would break the connections of %s: %s", p.Node,
-			finishing.Names(instances[p]), p.Obstacle.Explain(owner, p.Node))
+			node.Abridge(instances[p]), p.Obstacle.Explain(owner, p.Node))
 		s.note(Healthy, problem.CannotFinish, p.Node, text, "").of(owner).as(string(p.Obstacle))
 	}
 }

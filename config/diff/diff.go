@@ -168,7 +168,8 @@ func (d *differ) fields(kind, object string, from, to reflect.Value, effect func
 	skip ...string) {
 	t := from.Type()
 	for i, name := range d.fieldNames(t) {
-		if name == "" || slices.Contains(skip, name) || identical(from.Field(i), to.Field(i)) {
+		// Nearly all fields are identical, which is much cheaper to find out than to compare the results of show.
+		if name == "" || slices.Contains(skip, name) || config.Identical(from.Field(i), to.Field(i)) {
 			continue
 		}
 		a, b := from.Field(i), to.Field(i)

@@ -160,12 +160,3 @@ func setSysctl(settings ...string) string {
 	}
 	return `printf '%s\n' ` + shellescape.QuoteCommand(settings) + save
 }
-
-// some names a few of many.
-func some(names []string) string {
-	const most = 4
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}

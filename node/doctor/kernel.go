@@ -112,7 +112,7 @@ func (p *patient) checkNFTables() {
 	}
 	if len(leased) > 0 {
 		f := p.add(Critical, "", "\"takeover quorum\" cannot be enforced for %s without nftables",
-			some(leased))
+			node.Abridge(leased))
 		f.Why, f.Note = "if clusterd crashes or hangs, this host keeps answering for the VIPs after "+
 			"another director has taken over", note
 	}

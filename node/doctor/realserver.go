@@ -8,6 +8,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/node"
 	"quorate/node/doctor/firewall"
 )
 
@@ -192,7 +193,7 @@ func (p *patient) serverListens() {
 		at := "nothing listens on port %d"
 		note := "start the service"
 		if len(elsewhere) > 0 {
-			at = "port %d has a listener on " + strings.ReplaceAll(some(elsewhere), "%", "") + ", but not on the VIP"
+			at = "port %d has a listener on " + strings.ReplaceAll(node.Abridge(elsewhere), "%", "") + ", but not on the VIP"
 			note = fmt.Sprintf("make the service listen on 0.0.0.0, or also on %s", s.VIP)
 		}
 		p.add(Critical, "", at, s.Port).Note = note

@@ -119,7 +119,7 @@ func (p *patient) checkVRID() {
 				return slices.Contains(h.VIPs, a.Prefix.Addr())
 			}) {
 				p.add(Critical, "", "%s already uses virtual_router_id %d on %s for different VIPs (%s)",
-					h.Src, h.VRID, h.Dev, some(texts(h.VIPs))).Note =
+					h.Src, h.VRID, h.Dev, node.Abridge(texts(h.VIPs))).Note =
 					"choose another virtual_router_id on all directors; " + p.free(h.Dev)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"quorate/internal/rules/stranded"
+	"quorate/node"
 )
 
 // Count is the number of TCP connections that programs on a director have on an instance's VIPs.
@@ -59,9 +60,9 @@ func Warnings(list []Break) (lines []string) {
 		names[reason], sums[reason] = append(names[reason], b.Instance), sums[reason]+b.Connections
 	}
 	for _, r := range reasons {
-		what := fmt.Sprintf("the move breaks %s to %s on %s", connections(sums[r]), Names(names[r]), r.From)
+		what := fmt.Sprintf("the move breaks %s to %s on %s", node.Plural(sums[r], "connection"), node.Abridge(names[r]), r.From)
 		if sums[r] == 0 { // there may be some by the time of the move
-			what = fmt.Sprintf("the move would break connections to %s on %s", Names(names[r]), r.From)
+			what = fmt.Sprintf("the move would break connections to %s on %s", node.Abridge(names[r]), r.From)
 		}
 		if r.Obstacle == "" {
 			lines = append(lines, what+`. With "drain_connections SECONDS" in the cluster block, `+r.From+

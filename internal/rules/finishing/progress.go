@@ -2,10 +2,10 @@ package finishing
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"quorate/internal/rules/stranded"
+	"quorate/node"
 )
 
 // Progress sums up the instances whose connections one director is finishing.
@@ -38,9 +38,9 @@ func (p Progress) Phrase() string {
 		return ""
 	}
 	if p.Connections == 0 {
-		return "watching for late connections to " + Names(p.Instances)
+		return "watching for late connections to " + node.Abridge(p.Instances)
 	}
-	return fmt.Sprintf("finishing %s to %s; %d s left", connections(p.Connections), Names(p.Instances),
+	return fmt.Sprintf("finishing %s to %s; %d s left", node.Plural(p.Connections, "connection"), node.Abridge(p.Instances),
 		(p.Left+time.Second-1)/time.Second)
 }
 
@@ -71,21 +71,4 @@ func (r Result) String() string {
 		return fmt.Sprintf("1 connection to %s on %s was reset: %s", r.Instance, r.From, why)
 	}
 	return fmt.Sprintf("%d connections to %s on %s were reset: %s", r.Connections, r.Instance, r.From, why)
-}
-
-// Names lists the first few instances.
-func Names(instances []string) string {
-	const most = 4
-	text := strings.Join(instances[:min(len(instances), most)], ", ")
-	if more := len(instances) - most; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
-
-func connections(n int) string {
-	if n == 1 {
-		return "1 connection"
-	}
-	return fmt.Sprintf("%d connections", n)
 }

@@ -116,7 +116,7 @@ func (p Progress) Entry() node.Entry {
 		Facts: node.Facts{Facts: vrrp.Facts{Case: vrrp.Case(p.Cause)}, Connections: p.Connections}}
 	if p.Cause == "" {
 		e.Detail = fmt.Sprintf("finishing %s for at most %v; new clients go to the new owner",
-			connections(p.Connections), p.For.Round(time.Second))
+			node.Plural(p.Connections, "connection"), p.For.Round(time.Second))
 		return e
 	}
 	e.Event = node.EventClientsDrained
@@ -124,9 +124,9 @@ func (p Progress) Entry() node.Entry {
 	switch {
 	case p.Cause == Finished:
 	case p.Cause == Returned:
-		e.Detail += ", which goes on serving " + connections(p.Connections)
+		e.Detail += ", which goes on serving " + node.Plural(p.Connections, "connection")
 	default:
-		e.Detail, e.Warn = "gave up "+connections(p.Connections)+", because "+e.Detail, p.Connections > 0
+		e.Detail, e.Warn = "gave up "+node.Plural(p.Connections, "connection")+", because "+e.Detail, p.Connections > 0
 	}
 	return e
 }

@@ -8,24 +8,17 @@ import (
 
 // Entry returns the report as an event of the journal.
 func (r Report) Entry() node.Entry {
-	detail := "reset " + connections(r.Released) + " to the former owner, so that the clients can reconnect"
+	detail := "reset " + node.Plural(r.Released, "connection") + " to the former owner, so that the clients can reconnect"
 	if r.Released == 0 {
 		detail = "no client of the former owner has confirmed a reset"
 	}
 	if r.Unanswered > 0 {
-		detail += "; " + connections(r.Unanswered) + " unconfirmed: such a client may still wait, " +
+		detail += "; " + node.Plural(r.Unanswered, "connection") + " unconfirmed: such a client may still wait, " +
 			"or it has gone, was reset by the former owner, or is behind a firewall that drops its answer"
 	}
 	if r.OverLimit > 0 {
-		detail += fmt.Sprintf("; did not know %s beyond the limit of %d", connections(r.OverLimit), MaxConns)
+		detail += fmt.Sprintf("; did not know %s beyond the limit of %d", node.Plural(r.OverLimit, "connection"), MaxConns)
 	}
 	return node.Entry{Event: node.EventClientsReleased, Instance: r.Instance, Detail: detail,
 		Facts: node.Facts{Released: r.Released, Unanswered: r.Unanswered, OverLimit: r.OverLimit}}
-}
-
-func connections(n int) string {
-	if n == 1 {
-		return "1 connection"
-	}
-	return fmt.Sprintf("%d connections", n)
 }

@@ -86,10 +86,8 @@ const (
 // VirtualAddresses are those whose claims are of interest.
 func VirtualAddresses(c *config.Config) *map[netip.Addr]bool {
 	set := map[netip.Addr]bool{}
-	for _, i := range c.Instances {
-		for _, a := range i.Addresses() {
-			set[a.Prefix.Addr()] = true
-		}
+	for _, a := range node.Floating(c) {
+		set[a] = true
 	}
 	return &set
 }
@@ -139,6 +137,14 @@ func OpenMonitor(name string, index int, mac [6]byte, vips *atomic.Pointer[map[n
 func (m *Monitor) control(f func(fd int) error) (err error) {
 	closed := m.rc.Control(func(fd uintptr) { err = f(int(fd)) })
 	return errors.Join(closed, err)
+}
+
+// EtherType returns the type of the frames that carry packets from or to an address.
+func EtherType(a netip.Addr) uint16 {
+	if a.Is4() {
+		return unix.ETH_P_IP
+	}
+	return unix.ETH_P_IPV6
 }
 
 // Htons is a number in the order of the network.

@@ -10,6 +10,7 @@ import (
 	"quorate/config"
 	"quorate/internal/rules/finishing"
 	"quorate/internal/rules/stranded"
+	"quorate/node"
 	"quorate/node/directors"
 	"quorate/vrrp"
 )
@@ -109,7 +110,7 @@ func (r *remainder) look(st *health.Status, now time.Time) (waits bool) {
 	}
 	if len(r.open) > 0 && now.Sub(r.deadline) > overdueAfter {
 		r.unsafe = append(r.unsafe, fmt.Sprintf("%s does not report that its connections to %s have ended",
-			r.name, finishing.Names(r.pending())))
+			r.name, node.Abridge(r.pending())))
 	}
 	return len(r.open) > 0 && len(r.unsafe) == 0
 }
@@ -156,7 +157,7 @@ func (r *remainder) String() string {
 		return "the VIPs have moved; " + r.progress.String()
 	}
 	return fmt.Sprintf("%s has not yet reported on its connections to %s", r.name,
-		finishing.Names(r.pending()))
+		node.Abridge(r.pending()))
 }
 
 func checkerOf(n health.NodeLine) (_ api.WorkerStatus, runs bool) {

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"quorate/node/host/rtnetlink"
+
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
@@ -22,7 +24,7 @@ func standIn(six bool) netip.Addr {
 // replyRoute returns the route of a packet from a VIP to a client, or nil if there is none.
 func replyRoute(vip, client netip.Addr) (*netlink.Route, error) {
 	routes, err := netlink.RouteGetWithOptions(client.AsSlice(), &netlink.RouteGetOptions{SrcAddr: vip.AsSlice()})
-	if isUnrouted(err) && vip.Is4() && !isLocal(vip) { // IPv4 accepts only a local source
+	if isUnrouted(err) && vip.Is4() && !rtnetlink.IsLocal(vip) { // IPv4 accepts only a local source
 		return backupRoute(vip, client)
 	}
 	return firstRoute(routes, err)
@@ -49,11 +51,6 @@ func firstRoute(routes []netlink.Route, err error) (*netlink.Route, error) {
 		return nil, errors.Join(errors.New("cannot look up the route to the clients"), err)
 	}
 	return &routes[0], nil
-}
-
-func isLocal(a netip.Addr) bool {
-	routes, err := netlink.RouteGet(a.AsSlice())
-	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 }
 
 // backupRoute does what the kernel would do if this host had the VIP. It follows the rules that select by the

@@ -32,13 +32,6 @@ func testSource(vip netip.Addr) netip.Addr {
 	return netip.MustParseAddr("2001:2::fffe")
 }
 
-func etherTypeOf(a netip.Addr) uint16 {
-	if a.Is4() {
-		return unix.ETH_P_IP
-	}
-	return unix.ETH_P_IPV6
-}
-
 // sendTest performs stranded.SendTest. A frame that cannot be sent fails the test, as it should.
 func sendTest(a stranded.SendTest) {
 	link, err := net.InterfaceByName(a.VIP.Link)
@@ -57,7 +50,7 @@ func sendTest(a stranded.SendTest) {
 		return
 	}
 	defer func() { _ = unix.Close(fd) }()
-	header := binary.BigEndian.AppendUint16(slices.Concat(a.To[:], link.HardwareAddr), etherTypeOf(vip))
+	header := binary.BigEndian.AppendUint16(slices.Concat(a.To[:], link.HardwareAddr), frame.EtherType(vip))
 	_ = neigh.SendFrame(fd, link.Index, append(header, packet...), 0)
 }
 
@@ -107,7 +100,7 @@ func captureTests(v stranded.VIP) (*os.File, error) {
 		binary.BigEndian.Uint32(source[12:])),
 		rawtcp.ForThisHost(), []bpf.Instruction{bpf.RetConstant{Val: testLength}})
 	err = errors.Join(frame.Attach(fd, filter),
-		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: frame.Htons(etherTypeOf(v.Addr)), Ifindex: link.Index}))
+		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: frame.Htons(frame.EtherType(v.Addr)), Ifindex: link.Index}))
 	if err != nil {
 		_ = unix.Close(fd)
 		return nil, err

@@ -88,15 +88,11 @@ func capture(vips []netip.Addr, w pathcheck.Watch) (win clients.Window, err erro
 	}
 	// Closing waits for an RCU grace period, which must not come between two windows.
 	defer func() { go func() { _ = unix.Close(fd) }() }()
-	proto := uint16(unix.ETH_P_IP)
-	if vips[0].Is6() {
-		proto = unix.ETH_P_IPV6
-	}
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bufferSize) != nil {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, bufferSize) // drops are counted below
 	}
 	err = errors.Join(frame.Attach(fd, clientFilter(vips, w.Thin)),
-		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: frame.Htons(proto)}))
+		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: frame.Htons(frame.EtherType(vips[0]))}))
 	if err != nil {
 		return win, err
 	}

@@ -48,7 +48,7 @@ func (c *Capture) open(addrs []netip.Addr) error {
 	c.fds = append(c.fds, fd)
 	filter := slices.Concat(onlyShort(), rawtcp.OnlyTCP(addrs[0].Is6()), rawtcp.OnlyTo(addrs),
 		rawtcp.ForThisHost(), accept())
-	return receive(fd, filter, etherType(addrs[0]))
+	return receive(fd, filter, frame.EtherType(addrs[0]))
 }
 
 func onlyShort() []bpf.Instruction {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net/netip"
 	"slices"
 
 	"golang.org/x/net/bpf"
@@ -161,16 +160,9 @@ func (s *Sender) route(c stranded.Conn, packet []byte) error {
 func (s *Sender) bypass(c stranded.Conn, packet []byte) bool {
 	index, mac, known := s.hops.find(c.VIP(), c.Client().Addr())
 	if known {
-		to := &unix.SockaddrLinklayer{Protocol: frame.Htons(etherType(c.VIP())), Ifindex: index, Halen: 6}
+		to := &unix.SockaddrLinklayer{Protocol: frame.Htons(frame.EtherType(c.VIP())), Ifindex: index, Halen: 6}
 		copy(to.Addr[:], mac)
 		_ = unix.Sendto(s.frames, packet, 0, to)
 	}
 	return known
-}
-
-func etherType(a netip.Addr) uint16 {
-	if a.Is4() {
-		return unix.ETH_P_IP
-	}
-	return unix.ETH_P_IPV6
 }
