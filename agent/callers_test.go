@@ -10,6 +10,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/internal/harness/poll"
+	"quorate/internal/program/memberkey"
 )
 
 // A removed member that is started again, or whoever has its key, shows in the log and in status,
@@ -69,11 +70,11 @@ func TestStrangeRequest(t *testing.T) {
 	d1 := startMember(t, st, dir, func(c *Config, _ *member) {
 		c.Logger = slog.New(slog.NewTextHandler(&text, nil))
 	})
-	key, err := identity.NewKey()
+	key, err := memberkey.New()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := identity.Certificate(key, "x")
+	cert, err := memberkey.Certificate(key, "x")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/api/remote"
 	"quorate/internal/harness/poll"
 	"quorate/internal/harness/testenv"
 )
@@ -62,7 +62,7 @@ func TestVisitorsLoseTheirRights(t *testing.T) {
 			t.Fatalf("not let in:\n%s", a)
 		}
 	}
-	key, _, err := identity.NewUserKey()
+	key, _, err := remote.NewUserKey()
 	if err != nil {
 		t.Fatal(err)
 	}

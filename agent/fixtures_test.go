@@ -21,6 +21,7 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/agent/rules"
 	"quorate/api"
+	"quorate/api/remote"
 	"quorate/cluster"
 	"quorate/config"
 	"quorate/internal/harness/poll"
@@ -249,7 +250,7 @@ func TestStateFixtures(t *testing.T) {
 			}
 			if tc.users {
 				awaitDrains(t, ms[2], "d2")
-				c, err := identity.LoadContext(filepath.Join(f.dir, "alice.context"))
+				c, err := remote.LoadContext(filepath.Join(f.dir, "alice.context"))
 				if err != nil {
 					t.Fatal(err)
 				}

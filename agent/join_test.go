@@ -22,7 +22,7 @@ import (
 	"quorate/cluster"
 	"quorate/internal/harness/poll"
 	"quorate/internal/harness/testenv"
-	"quorate/node/host/notify"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/statedir"
 )
 
@@ -329,7 +329,7 @@ func TestJoinTellsOfThePolicy(t *testing.T) {
 	t.Parallel()
 	st, ms := testCluster(t, 1)
 	path := statedir.PolicyPath(ms[0].dir)
-	if err := os.WriteFile(path, []byte(notify.DefaultPolicy+"run /opt/check # ours\n"), 0o644); err != nil {
+	if err := os.WriteFile(path, []byte(scriptpolicy.Default+"run /opt/check # ours\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	c, err := ms[0].CreateToken(t.Context(), api.TokenRequest{TTL: time.Hour})

@@ -33,6 +33,7 @@ import (
 	"quorate/cluster"
 	"quorate/internal/harness/poll"
 	"quorate/internal/harness/testenv"
+	"quorate/internal/program/memberkey"
 )
 
 const firstRelease = "506b534"
@@ -103,7 +104,7 @@ func (f *fixture) authority() (ca tls.Certificate, stored string) {
 // statusOf asks a director for its status with a client certificate, and returns the HTTP status.
 func (f *fixture) statusOf(m *member, cert tls.Certificate) int {
 	f.Helper()
-	tr := &http.Transport{TLSClientConfig: identity.ClientTLS(cert, identityOf(f.T, m).Self().Key,
+	tr := &http.Transport{TLSClientConfig: memberkey.ClientTLS(cert, identityOf(f.T, m).Self().Key,
 		identity.ProtoHTTP, func() error { return errors.New("another key") })}
 	defer tr.CloseIdleConnections()
 	res, err := (&http.Client{Transport: tr}).Get("https://" + m.addr + "/api/v1/node")
@@ -130,12 +131,12 @@ func upgradeEndsTrustInTheAuthority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	provisional, err := identity.Certificate(d2.Former[0], "d2")
+	provisional, err := memberkey.Certificate(d2.Former[0], "d2")
 	if err != nil {
 		t.Fatal(err)
 	}
 	pub, key, _ := ed25519.GenerateKey(rand.Reader)
-	successor, err := identity.Succeed(provisional, key, "d2")
+	successor, err := memberkey.Succeed(provisional, key, "d2")
 	if err != nil {
 		t.Fatal(err)
 	}

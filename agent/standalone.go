@@ -15,6 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/program/control"
+	"quorate/internal/program/memberkey"
 	"quorate/node/host/supervisor"
 )
 
@@ -28,7 +29,7 @@ type Standalone struct {
 // identity returns a throwaway identity, with which the director is the only member that it knows.
 func (a *Standalone) identity(dir string) (id *identity.Identity, err error) {
 	id = &identity.Identity{ID: 1, Name: a.Name, Dir: dir, Cluster: api.ClusterInfo{Name: a.Name}}
-	if id.Key, err = identity.NewKey(); err != nil {
+	if id.Key, err = memberkey.New(); err != nil {
 		return nil, err
 	}
 	id.Roster.Members = []cluster.Member{id.Self()}

@@ -18,6 +18,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/harness/testenv"
+	"quorate/internal/program/memberkey"
 )
 
 // stuckStorage is one whose store takes for ever to open.
@@ -82,11 +83,11 @@ func TestStrangersLearnNothing(t *testing.T) {
 			c.Version = "v1.2.3"
 			prepare(st, dir, c, m)
 		})
-		key, err := identity.NewKey()
+		key, err := memberkey.New()
 		if err != nil {
 			t.Fatal(err)
 		}
-		cert, err := identity.Certificate(key, "alphaname")
+		cert, err := memberkey.Certificate(key, "alphaname")
 		if err != nil {
 			t.Fatal(err)
 		}

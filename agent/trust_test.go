@@ -28,6 +28,7 @@ import (
 	"quorate/cluster/stream"
 	"quorate/internal/harness/poll"
 	"quorate/internal/harness/testenv"
+	"quorate/internal/program/memberkey"
 )
 
 // intruder has a key, of whomever, and speaks to a member's port as it likes.
@@ -40,7 +41,7 @@ func (i intruder) dial(t *testing.T, to *member, proto string) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := identity.ClientTLS(i.id.Cert, identity.PublicKey(id.Key), proto,
+	cfg := memberkey.ClientTLS(i.id.Cert, memberkey.Public(id.Key), proto,
 		func() error { return errors.New("another key") })
 	c, err := tlsDial(t.Context(), to.addr, cfg)
 	if err != nil {
@@ -228,11 +229,11 @@ func TestStolenKeys(t *testing.T) {
 		return id
 	}
 	removed, present := intruder{load(d3)}, intruder{load(d2)}
-	key, err := identity.NewKey()
+	key, err := memberkey.New()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := identity.Certificate(key, "d2")
+	cert, err := memberkey.Certificate(key, "d2")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -499,7 +500,7 @@ func TestTrust(t *testing.T) {
 		}
 		return ms
 	}
-	key, err := identity.NewKey()
+	key, err := memberkey.New()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -545,7 +546,7 @@ func TestTrust(t *testing.T) {
 func TestReplacedKeyIsKnown(t *testing.T) {
 	m := func(key byte) cluster.Member { return cluster.Member{ID: 2, Name: "d2", Key: cluster.Key{key}} }
 	list := func(key byte) raftstore.Roster { return raftstore.Roster{Members: []cluster.Member{m(key)}} }
-	key, err := identity.NewKey()
+	key, err := memberkey.New()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -598,7 +599,7 @@ func keyless(t *testing.T, to *member) *tls.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := identity.ClientTLS(id.Cert, identity.PublicKey(id.Key), identity.ProtoHTTP,
+	cfg := memberkey.ClientTLS(id.Cert, memberkey.Public(id.Key), identity.ProtoHTTP,
 		func() error { return errors.New("another key") })
 	cfg.Certificates = nil
 	return cfg

@@ -21,6 +21,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/api"
+	"quorate/api/remote"
 	"quorate/cluster"
 	"quorate/config"
 	"quorate/internal/harness/poll"
@@ -49,9 +50,9 @@ func rights(t *testing.T) map[string][]string {
 }
 
 // newUser makes a user and returns the way in that his file has.
-func newUser(t *testing.T, by *member, req api.UserRequest) *identity.Context {
+func newUser(t *testing.T, by *member, req api.UserRequest) *remote.Context {
 	t.Helper()
-	key, pem, err := identity.NewUserKey()
+	key, pem, err := remote.NewUserKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,10 +61,10 @@ func newUser(t *testing.T, by *member, req api.UserRequest) *identity.Context {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return identity.NewContext(u, pem)
+	return remote.NewContext(u, pem)
 }
 
-func contextClient(t *testing.T, c *identity.Context) *api.Client {
+func contextClient(t *testing.T, c *remote.Context) *api.Client {
 	t.Helper()
 	cl, err := c.Client()
 	if err != nil {
@@ -82,7 +83,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 	if _, _, err := ms[0].push(t, request("a", "10.0.0.100")); err != nil {
 		t.Fatal(err)
 	}
-	certOf := func(c *identity.Context) []tls.Certificate {
+	certOf := func(c *remote.Context) []tls.Certificate {
 		cert, err := c.Certificate()
 		if err != nil {
 			t.Fatal(err)
@@ -207,7 +208,7 @@ func TestContext(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v %v", info, err)
 	}
-	alice, err := identity.LoadContext(path)
+	alice, err := remote.LoadContext(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,7 +222,7 @@ func TestContext(t *testing.T) {
 	if err != nil || g.Hash != "" || list[0].Hash != "" {
 		t.Errorf("an operator could try passwords until the hash fits: %v %+v %s", err, list, g.Hash)
 	}
-	if now, err := identity.LoadContext(path); err != nil || len(now.Members) != 2 {
+	if now, err := remote.LoadContext(path); err != nil || len(now.Members) != 2 {
 		t.Errorf("two of its directors do not exist: %+v %v", now, err)
 	}
 	r = immediate("b", "10.0.0.101")
@@ -242,7 +243,7 @@ func TestContext(t *testing.T) {
 		t.Errorf("what runs again: %s %v", g.Files[g.Main], err)
 	}
 
-	key, pem, err := identity.NewUserKey()
+	key, pem, err := remote.NewUserKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -253,7 +254,7 @@ func TestContext(t *testing.T) {
 	if _, err := cl.Node(t.Context()); api.AsError(err).Code != api.CodeDenied {
 		t.Errorf("with the old key: %v", err)
 	}
-	if _, err := contextClient(t, identity.NewContext(u, pem)).Node(t.Context()); err != nil {
+	if _, err := contextClient(t, remote.NewContext(u, pem)).Node(t.Context()); err != nil {
 		t.Errorf("with the new key: %v", err)
 	}
 }
@@ -353,7 +354,7 @@ func TestUserPushesByAnyDirector(t *testing.T) {
 	_, ms := testCluster(t, 2)
 	alice := newUser(t, ms[0], api.UserRequest{Name: "alice", Role: api.Operator})
 	push := func(by *member, id, vip string) error {
-		one := identity.Context{User: "alice", Key: alice.Key,
+		one := remote.Context{User: "alice", Key: alice.Key,
 			Members: slices.DeleteFunc(slices.Clone(alice.Members),
 				func(m cluster.Member) bool { return m.Address != by.addr })}
 		r := immediate(id, vip)

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"quorate/agent/flows"
-	"quorate/agent/identity"
 	"quorate/cluster"
 	relay "quorate/cluster/flows"
 	"quorate/cluster/raftstore"
+	"quorate/internal/program/memberkey"
 	"quorate/ipvs/connsync"
 	"quorate/node/host/supervisor"
 )
@@ -42,7 +42,7 @@ func newSharer(c memberConfig, cert tls.Certificate, st cluster.Store) *sharer {
 			return c.dial(ctx, cert, c.Members[i])
 		},
 		Whose: func(conn net.Conn) (string, error) {
-			k, _ := identity.PeerKey(conn.(*tls.Conn).ConnectionState())
+			k, _ := memberkey.PeerKey(conn.(*tls.Conn).ConnectionState())
 			i := slices.IndexFunc(c.Members, func(m cluster.Member) bool { return m.Key == k })
 			if i < 0 {
 				return "", errors.New("a stranger")

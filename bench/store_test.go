@@ -15,9 +15,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"quorate/agent/identity"
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/program/memberkey"
 )
 
 // storeMembers is the size of both clusters.
@@ -45,7 +45,7 @@ func startOwn(b testing.TB, sharing bool) *ownStore {
 
 func startMembers(b testing.TB, n int, c memberConfig) *ownStore {
 	for i := range n {
-		key, err := identity.NewKey()
+		key, err := memberkey.New()
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -56,7 +56,7 @@ func startMembers(b testing.TB, n int, c memberConfig) *ownStore {
 		_ = ln.Close()
 		c.Keys = append(c.Keys, key)
 		c.Members = append(c.Members, cluster.Member{ID: uint64(i + 1), Name: fmt.Sprintf("lb%d", i+1),
-			Address: ln.Addr().String(), Key: identity.PublicKey(key)})
+			Address: ln.Addr().String(), Key: memberkey.Public(key)})
 	}
 	s := &ownStore{TB: b}
 	for i := range n {

@@ -18,6 +18,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/internal/program/memberkey"
 )
 
 // memberJob, in the environment, has this program be a member of a store: one process, as on a
@@ -38,7 +39,7 @@ type memberConfig struct {
 }
 
 func (c *memberConfig) dial(ctx context.Context, cert tls.Certificate, m cluster.Member) (net.Conn, error) {
-	return (&tls.Dialer{Config: identity.ClientTLS(cert, m.Key, identity.ProtoRaft,
+	return (&tls.Dialer{Config: memberkey.ClientTLS(cert, m.Key, identity.ProtoRaft,
 		func() error { return errors.New("another key") })}).DialContext(ctx, "tcp", m.Address)
 }
 
@@ -150,7 +151,7 @@ func member(job string) error {
 		return err
 	}
 	self := c.Members[c.Self]
-	cert, err := identity.Certificate(c.Keys[c.Self], self.Name)
+	cert, err := memberkey.Certificate(c.Keys[c.Self], self.Name)
 	if err != nil {
 		return err
 	}

@@ -1,10 +1,6 @@
 package sim
 
 import (
-	"time"
-
-	"quorate/config"
-	"quorate/sim/internal/invariant"
 	"quorate/sim/internal/journal"
 	"quorate/sim/internal/timeline"
 )
@@ -43,20 +39,3 @@ type (
 
 // Out marks a period in which a real server is not in the IPVS table.
 const Out = timeline.Out
-
-// Gaps returns the periods between from and to that no span covers. The spans must be sorted.
-func Gaps(spans []Span, from, to time.Duration) []Span { return timeline.Gaps(spans, from, to) }
-
-// MasterDown is an instance's longest master-down interval.
-func MasterDown(i *config.Instance) time.Duration { return invariant.MasterDown(i) }
-
-// MasterDownAt is the master-down interval at an effective priority.
-func MasterDownAt(i *config.Instance, priority int) time.Duration {
-	return invariant.MasterDownAt(i, priority)
-}
-
-// CheckTime is the longest time that a health check needs to notice a change.
-func CheckTime(c *config.Check) time.Duration { return invariant.CheckTime(c) }
-
-// OverTCP reports whether a type of health check is simulated, and connects to its server.
-func OverTCP(kind string) bool { return invariant.OverTCP(kind) }

@@ -263,7 +263,7 @@ func (d *daemon) probe(c *worker, a node.RunProbe) {
 	}
 	if need := invariant.NeedOf(a.Check); need != invariant.NeedsNothing {
 		dialer := kernel.Dialer{Remote: a.Check.Target(), Source: a.Check.BindTo.V, Timeout: a.Check.ConnectTimeout.V,
-			Request: need != invariant.NeedsConnection, RetrySYN: OverTCP(a.Check.Kind),
+			Request: need != invariant.NeedsConnection, RetrySYN: invariant.OverTCP(a.Check.Kind),
 			Done: func(r kernel.Result) { done(probeResult(a.Check, need, r)) }}
 		if need == invariant.NeedsHost {
 			dialer.Remote = netip.AddrPortFrom(dialer.Remote.Addr(), 0) // which every host refuses

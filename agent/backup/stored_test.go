@@ -11,8 +11,10 @@ import (
 	"quorate/agent/backup"
 	"quorate/agent/identity"
 	"quorate/agent/rules"
+	"quorate/api/remote"
 	"quorate/cluster"
 	"quorate/internal/harness/testenv"
+	"quorate/internal/program/memberkey"
 )
 
 // Each context that release c5548a8c wrote has the directors of its backup, and the private key of
@@ -30,7 +32,7 @@ func TestStoredContexts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for user, sealed := range map[string]bool{"alice": false, "bob": true} {
-		c, err := identity.LoadContext(filepath.Join(storedDir, user+identity.ContextSuffix))
+		c, err := remote.LoadContext(filepath.Join(storedDir, user+remote.ContextSuffix))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,7 +51,7 @@ func TestStoredContexts(t *testing.T) {
 		}
 		i := slices.IndexFunc(b.KVs, func(kv cluster.KV) bool { return kv.Key == identity.KeyUsers+user })
 		if u, err := rules.ReadUser(b.KVs[i]); err != nil ||
-			u.Key != identity.PublicKey(cert.PrivateKey.(ed25519.PrivateKey)) {
+			u.Key != memberkey.Public(cert.PrivateKey.(ed25519.PrivateKey)) {
 			t.Errorf("%s: the store lists another key: %+v, %v", user, u, err)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"sync"
 	"time"
 
-	"quorate/agent/identity"
+	"quorate/internal/base/durable"
 	"quorate/internal/base/userfile"
 )
 
@@ -80,7 +80,7 @@ func (c *Certificates) Get(name, address string) (*tls.Certificate, error) {
 		return nil, err
 	}
 	c.cert, c.read = cert, time.Time{}
-	c.unsaved = identity.ReplaceFile(path, text) != nil
+	c.unsaved = durable.ReplaceFile(path, text) != nil
 	if st, err := os.Stat(path); err == nil {
 		c.read = st.ModTime()
 	}

@@ -5,19 +5,19 @@ import (
 	"testing"
 	"time"
 
-	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/program/memberkey"
 )
 
 // TestTicket: it is good while its time lasts, whoever has signed it is a member with that key, and
 // every key behind it is good. It gives no more than that user has now.
 func TestTicket(t *testing.T) {
 	now := time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
-	key, _ := identity.NewKey()
-	other, _ := identity.NewKey()
-	members := map[uint64]cluster.Member{7: {ID: 7, Key: identity.PublicKey(key)},
-		8: {ID: 8, Key: identity.PublicKey(other)}}
+	key, _ := memberkey.New()
+	other, _ := memberkey.New()
+	members := map[uint64]cluster.Member{7: {ID: 7, Key: memberkey.Public(key)},
+		8: {ID: 8, Key: memberkey.Public(other)}}
 	alice, bob := cluster.Key{1}, cluster.Key{2}
 	roles := map[cluster.Key]api.Role{alice: api.Viewer, members[7].Key: api.Admin, members[8].Key: api.Admin}
 	good := Ticket{ID: "1", Name: "user alice@d1", Keys: []cluster.Key{alice}, Role: api.Viewer,

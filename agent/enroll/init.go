@@ -17,6 +17,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/program/memberkey"
 	"quorate/node/host/statedir"
 )
 
@@ -80,7 +81,7 @@ func Init(o InitOptions) (*InitResult, error) {
 	id := &identity.Identity{Name: o.Name, Address: o.Address, Cluster: api.ClusterInfo{Name: o.Cluster,
 		Created: o.Now.UTC().Truncate(time.Second)}}
 	var err error
-	if id.Key, err = identity.NewKey(); err != nil {
+	if id.Key, err = memberkey.New(); err != nil {
 		return nil, err
 	}
 	if id.ID, err = identity.NewMemberID(); err != nil {

@@ -24,6 +24,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/base/pulse"
+	"quorate/internal/program/memberkey"
 	"quorate/node/host/statedir"
 )
 
@@ -109,10 +110,10 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	req := Request{Secret: tok.Secret[:], Name: o.Name, Address: o.Address,
 		Nonce: hex.EncodeToString(nonce), Witness: o.Witness}
 	id := &identity.Identity{Name: o.Name, Address: o.Address, Witness: o.Witness, JoinedWith: o.credentials(tok)}
-	if id.Key, err = identity.NewKey(); err != nil {
+	if id.Key, err = memberkey.New(); err != nil {
 		return nil, err
 	}
-	if id.Cert, err = identity.Certificate(id.Key, o.Name); err != nil {
+	if id.Cert, err = memberkey.Certificate(id.Key, o.Name); err != nil {
 		return nil, err
 	}
 	if err := findMember(ctx, o, &tok, id.Cert); err != nil {
@@ -273,7 +274,7 @@ func askOne(ctx context.Context, m identity.TokenMember, req Request,
 // pinnedClient talks only to the holder of m's key.
 func pinnedClient(m identity.TokenMember, own tls.Certificate) *http.Client {
 	return &http.Client{Transport: &http.Transport{
-		TLSClientConfig: identity.ClientTLS(own, m.Key, identity.ProtoHTTP,
+		TLSClientConfig: memberkey.ClientTLS(own, m.Key, identity.ProtoHTTP,
 			func() error { return errForeignKey }),
 		DialContext:         (&net.Dialer{Timeout: 3 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 5 * time.Second,

@@ -16,6 +16,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/program/memberkey"
 	"quorate/node/host/judge"
 	"quorate/node/host/netns"
 	"quorate/node/host/statedir"
@@ -30,7 +31,7 @@ func livingMembers(id *identity.Identity, members []cluster.Member) (names []str
 	var wg sync.WaitGroup
 	for _, m := range members {
 		wg.Go(func() {
-			cfg := identity.ClientTLS(id.Cert, m.Key, identity.ProtoHTTP,
+			cfg := memberkey.ClientTLS(id.Cert, m.Key, identity.ProtoHTTP,
 				func() error { return errForeignKey })
 			c, err := (&tls.Dialer{NetDialer: &net.Dialer{}, Config: cfg}).DialContext(ctx, "tcp", m.Address)
 			if err == nil {
@@ -51,7 +52,7 @@ func restore(o InitOptions, id *identity.Identity) (content []cluster.Op, err er
 	if content, err = restored(o.Backup, id, o.Now); err != nil {
 		return nil, err
 	}
-	if id.Cert, err = identity.Certificate(id.Key, id.Name); err != nil {
+	if id.Cert, err = memberkey.Certificate(id.Key, id.Name); err != nil {
 		return nil, err
 	}
 	if alive := livingMembers(id, o.Backup.Members); len(alive) > 0 && !o.Force {

@@ -17,6 +17,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/base/pulse"
+	"quorate/internal/program/memberkey"
 )
 
 // maxMembers limits JoinOptions.Members.
@@ -87,7 +88,7 @@ func exchangeProofs(ctx context.Context, o JoinOptions, address string, proofKey
 	defer cancel()
 	anyKey := func() error { return nil } // the proof authenticates the key
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: 3 * time.Second},
-		Config: identity.ClientTLS(own, none, identity.ProtoHTTP, anyKey)}
+		Config: memberkey.ClientTLS(own, none, identity.ProtoHTTP, anyKey)}
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return none, err
@@ -112,7 +113,7 @@ func exchangeProofs(ctx context.Context, o JoinOptions, address string, proofKey
 	if err != nil {
 		return none, err
 	}
-	key, ok := identity.PeerKey(session)
+	key, ok := memberkey.PeerKey(session)
 	if !ok || !hmac.Equal(answer.Proof, want) {
 		return none, api.Errorf(api.CodeDenied, "the host at %s cannot prove that it knows the join secret", address).
 			WithHint("check the address in --member. If it is right, something is intercepting the " +

@@ -12,15 +12,16 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/program/memberkey"
 )
 
 // A host trusts a key only after a proof for this secret, this direction and this TLS session.
 func TestFindMember(t *testing.T) {
-	key, err := identity.NewKey()
+	key, err := memberkey.New()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := identity.Certificate(key, "d1")
+	cert, err := memberkey.Certificate(key, "d1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +61,7 @@ func TestFindMember(t *testing.T) {
 		tok := secret
 		err := findMember(t.Context(), JoinOptions{Members: []string{member.Listener.Addr().String()}}, &tok, cert)
 		member.Close()
-		trusted := len(tok.Members) == 1 && tok.Members[0].Key == identity.PublicKey(key)
+		trusted := len(tok.Members) == 1 && tok.Members[0].Key == memberkey.Public(key)
 		if trusted != (c.want == "") || trusted != (err == nil) || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: trusted %v, error %v; want %q", c.name, trusted, err, c.want)
 		}

@@ -17,6 +17,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/stream"
 	"quorate/internal/base/nowait"
+	"quorate/internal/program/memberkey"
 )
 
 // Members are those of the cluster, as one of them reaches them.
@@ -65,7 +66,7 @@ func (f *Members) Dial(ctx context.Context, id uint64, address, proto string) (n
 	if f.Locate != nil && address == m.Address {
 		address = f.Locate(m)
 	}
-	cfg := identity.ClientTLS(f.Self().Cert, m.Key, proto,
+	cfg := memberkey.ClientTLS(f.Self().Cert, m.Key, proto,
 		func() error { return identity.Mismatch(m, address) })
 	budget := dialBudget
 	if f.hasLossy() {

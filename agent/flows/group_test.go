@@ -26,6 +26,7 @@ import (
 	"quorate/cluster/raftstore"
 	"quorate/internal/harness/poll"
 	"quorate/internal/harness/testenv"
+	"quorate/internal/program/memberkey"
 	"quorate/ipvs/connsync"
 )
 
@@ -78,7 +79,7 @@ func newLab(t testing.TB, directors ...string) *lab {
 		groups: map[string]*Group{}, kernels: map[string]*teller{}}
 	for n, d := range directors {
 		l.members = append(l.members, cluster.Member{ID: uint64(n) + 1, Name: d, Address: d})
-		if l.keys[d], err = identity.NewKey(); err != nil {
+		if l.keys[d], err = memberkey.New(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -97,7 +98,7 @@ func newLab(t testing.TB, directors ...string) *lab {
 
 // start starts a director, which has forgotten everything.
 func (l *lab) start(name string) *Group {
-	cert, err := identity.Certificate(l.keys[name], name)
+	cert, err := memberkey.Certificate(l.keys[name], name)
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -118,14 +119,14 @@ func (l *lab) start(name string) *Group {
 			if ln == nil {
 				return nil, errors.New("it is off")
 			}
-			cfg := identity.ClientTLS(cert, identity.PublicKey(l.keys[to]), identity.ProtoRaft,
+			cfg := memberkey.ClientTLS(cert, memberkey.Public(l.keys[to]), identity.ProtoRaft,
 				func() error { return errors.New("another one answers") })
 			return (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", ln.Addr().String())
 		},
 		Whose: func(c net.Conn) (string, error) {
-			shown, _ := identity.PeerKey(c.(*tls.Conn).ConnectionState())
+			shown, _ := memberkey.PeerKey(c.(*tls.Conn).ConnectionState())
 			for d, key := range l.keys {
-				if identity.PublicKey(key) == shown {
+				if memberkey.Public(key) == shown {
 					return d, nil
 				}
 			}

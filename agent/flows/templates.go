@@ -8,8 +8,8 @@ import (
 	"time"
 	"weak"
 
-	"quorate/agent/identity"
 	"quorate/cluster/flows"
+	"quorate/internal/base/durable"
 )
 
 // saveEvery is how often the persistence templates are saved, if they have changed.
@@ -62,7 +62,7 @@ func (s *templates) save(l Log) {
 	if file == nil {
 		return
 	}
-	if err := identity.ReplaceFile(s.file, file); err != nil {
+	if err := durable.ReplaceFile(s.file, file); err != nil {
 		s.log.Warn("cannot save the persistence entries; retrying", "error", err)
 		return
 	}

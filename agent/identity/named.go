@@ -31,7 +31,7 @@ func named(own tls.Certificate) (*tls.Certificate, error) {
 		return nil, errors.New("not an Ed25519 key")
 	}
 	by, t := memberkey.Template(), memberkey.Template()
-	by.Subject = subject(PublicKey(k))
+	by.Subject = subject(memberkey.Public(k))
 	t.Subject, t.DNSNames = pkix.Name{CommonName: ServerName}, []string{ServerName}
 	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	der, err := x509.CreateCertificate(rand.Reader, t, by, k.Public(), k)

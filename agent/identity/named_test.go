@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"quorate/cluster"
+	"quorate/internal/program/memberkey"
 )
 
 // TestNamed: a program that checks certificates as usual takes those directors whose keys it knows,
@@ -15,15 +16,15 @@ func TestNamed(t *testing.T) {
 	var certs []tls.Certificate
 	var keys []cluster.Key
 	for range 3 {
-		k, err := NewKey()
+		k, err := memberkey.New()
 		if err != nil {
 			t.Fatal(err)
 		}
-		cert, err := Certificate(k, "d")
+		cert, err := memberkey.Certificate(k, "d")
 		if err != nil {
 			t.Fatal(err)
 		}
-		certs, keys = append(certs, cert), append(keys, PublicKey(k))
+		certs, keys = append(certs, cert), append(keys, memberkey.Public(k))
 	}
 	known := x509.NewCertPool()
 	for _, k := range keys[:2] {
@@ -45,7 +46,7 @@ func TestNamed(t *testing.T) {
 			}
 		}
 		cs, err := shake(t, ServerTLS(own),
-			ClientTLS(own, keys[i], ProtoHTTP, func() error { return net.ErrClosed }))
+			memberkey.ClientTLS(own, keys[i], ProtoHTTP, func() error { return net.ErrClosed }))
 		if err != nil || string(cs.PeerCertificates[0].Raw) != string(own.Certificate[0]) {
 			t.Errorf("director %d for a director: %v", i, err)
 		}

@@ -11,12 +11,13 @@ import (
 	"slices"
 
 	"quorate/cluster"
+	"quorate/internal/base/durable"
 	"quorate/internal/program/memberkey"
 )
 
 // Blocks of node.key beside the key itself, of a director that has had another one.
 const (
-	pemCertificate = "CERTIFICATE"        // of each key, signed with the one before: see Succeed
+	pemCertificate = "CERTIFICATE"        // of each key, signed with the one before: see memberkey.Succeed
 	pemFormer      = "FORMER PRIVATE KEY" // until Forget
 )
 
@@ -28,11 +29,11 @@ const keyName = "node.key"
 func (id *Identity) Rekey() (*Identity, error) {
 	next := *id
 	var err error
-	if next.Key, err = NewKey(); err != nil {
+	if next.Key, err = memberkey.New(); err != nil {
 		return nil, err
 	}
 	next.Former = append(slices.Clone(id.Former), id.Key)
-	if next.Cert, err = Succeed(id.Cert, next.Key, id.Name); err != nil {
+	if next.Cert, err = memberkey.Succeed(id.Cert, next.Key, id.Name); err != nil {
 		return nil, err
 	}
 	return &next, next.saveKey()
@@ -50,7 +51,7 @@ func (id *Identity) saveKey() error {
 	if err != nil {
 		return err
 	}
-	return ReplaceFile(filepath.Join(id.Dir, keyName), b)
+	return durable.ReplaceFile(filepath.Join(id.Dir, keyName), b)
 }
 
 func (id *Identity) keyFile() ([]byte, error) {
@@ -91,7 +92,7 @@ func (id *Identity) readKeyFile(b []byte) (err error) {
 
 // has says whether a key is the director's, or was.
 func (id *Identity) has(k cluster.Key) bool {
-	if k == PublicKey(id.Key) {
+	if k == memberkey.Public(id.Key) {
 		return true
 	}
 	var shown tls.ConnectionState
@@ -100,5 +101,5 @@ func (id *Identity) has(k cluster.Key) bool {
 			shown.PeerCertificates = append(shown.PeerCertificates, c)
 		}
 	}
-	return slices.Contains(PeerKeys(shown), k)
+	return slices.Contains(memberkey.PeerKeys(shown), k)
 }

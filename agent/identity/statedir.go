@@ -19,6 +19,7 @@ import (
 	"quorate/cluster/raftstore"
 	"quorate/internal/base/durable"
 	"quorate/internal/base/fdlimit"
+	"quorate/internal/program/memberkey"
 	"quorate/node/host/statedir"
 )
 
@@ -65,7 +66,7 @@ type Identity struct {
 
 // Self is the identity as the store names it.
 func (id *Identity) Self() cluster.Member {
-	return cluster.Member{ID: id.ID, Name: id.Name, Address: id.Address, Key: PublicKey(id.Key),
+	return cluster.Member{ID: id.ID, Name: id.Name, Address: id.Address, Key: memberkey.Public(id.Key),
 		Witness: id.Witness}
 }
 
@@ -135,7 +136,7 @@ func (id *Identity) Check() error {
 		return nil
 	}
 	var err error
-	id.Cert, err = Certificate(id.Key, id.Name)
+	id.Cert, err = memberkey.Certificate(id.Key, id.Name)
 	return err
 }
 
@@ -208,7 +209,7 @@ func CheckWritable(dir string, bytes int) error {
 		return err
 	}
 	probe := filepath.Join(dir, ".probe")
-	err := WriteSynced(probe, make([]byte, bytes))
+	err := durable.WriteSynced(probe, make([]byte, bytes))
 	if rerr := os.Remove(probe); err == nil {
 		err = rerr
 	}
@@ -266,7 +267,7 @@ func (id *Identity) Write(dir string, makeStore func(dir string) error) (err err
 	}{{keyName, key}, {rosterName, rosterJSON(savedRoster{Roster: id.Roster})},
 		{nodeName, node}}
 	for _, p := range parts {
-		if err := WriteSynced(filepath.Join(stage, p.name), p.data); err != nil {
+		if err := durable.WriteSynced(filepath.Join(stage, p.name), p.data); err != nil {
 			return err
 		}
 	}
@@ -310,10 +311,10 @@ func (id *Identity) Save() error {
 		return err
 	}
 	path := filepath.Join(id.Dir, nodeName)
-	if err := ReplaceFile(path, b); err != nil {
+	if err := durable.ReplaceFile(path, b); err != nil {
 		return err
 	}
-	statedir.WriteSpare(path, b, ReplaceFile)
+	statedir.WriteSpare(path, b, durable.ReplaceFile)
 	return nil
 }
 

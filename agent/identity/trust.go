@@ -15,6 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/internal/base/durable"
 	"quorate/internal/rules/problem"
 	"quorate/node/host/statedir"
 )
@@ -266,7 +267,7 @@ func (t *Trust) Save() error {
 		slices.Equal(r.Former, t.written.Former) {
 		return nil
 	}
-	if err := ReplaceFile(t.path, rosterJSON(r)); err != nil {
+	if err := durable.ReplaceFile(t.path, rosterJSON(r)); err != nil {
 		return err
 	}
 	t.written = r

@@ -19,7 +19,7 @@ import (
 	"sync"
 	"time"
 
-	"quorate/agent/identity"
+	"quorate/internal/base/durable"
 	"quorate/internal/base/pulse"
 	"quorate/node"
 )
@@ -349,7 +349,7 @@ func (j *Journal) save() error {
 func write(path string, text []byte, anew bool) (err error) {
 	if anew {
 		tmp := path + ".new"
-		if err = identity.WriteSynced(tmp, text); err == nil {
+		if err = durable.WriteSynced(tmp, text); err == nil {
 			err = os.Rename(tmp, path)
 		}
 		if err != nil {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"quorate/agent/alert"
-	"quorate/agent/identity"
 	"quorate/cluster"
 	"quorate/cluster/stream"
+	"quorate/internal/base/durable"
 )
 
 // The record of sent notifications is saved on disk and shared with the other directors. An alert
@@ -187,7 +187,7 @@ func (m *Messenger) save(list []alert.Told) {
 		return
 	}
 	m.kept = b
-	if err := identity.ReplaceFile(filepath.Join(m.cfg.Dir, fileName), b); err != nil {
+	if err := durable.ReplaceFile(filepath.Join(m.cfg.Dir, fileName), b); err != nil {
 		m.cfg.Log.Debug("cannot save the record of sent notifications", "error", err) // shown in status
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"quorate/agent/identity"
+	"quorate/internal/base/durable"
 )
 
 const (
@@ -81,7 +81,7 @@ func (r *refusals) settle(file string) {
 
 func (r *refusals) save() {
 	text, _ := json.Marshal(r.list) // plain fields: it always has one
-	if err := identity.ReplaceFile(r.path, append(text, '\n')); err != nil {
+	if err := durable.ReplaceFile(r.path, append(text, '\n')); err != nil {
 		r.log.Warn("cannot save the list of files that were refused for conflicting with another push. "+
 			"After clusterd restarts, pushing such a file again may overwrite the other push's changes",
 			"error", err, "next", "clusterctl status")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"quorate/config"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/judge"
 	"quorate/node/host/notify"
 )
@@ -22,7 +23,7 @@ func Judge(c *config.Config, p *notify.Policy, node string) (out config.Diagnost
 			d.Hint = fmt.Sprintf("on %s, put the URL into %s, and make that file readable by the group "+
 				"\"quorate\"", node, h.File)
 		}
-		var f *notify.Forbidden
+		var f *scriptpolicy.Forbidden
 		if errors.As(err, &f) {
 			d.Severity, d.Code = config.Error, judge.CodeForbidden
 			d.Message = fmt.Sprintf("the script policy on %s does not allow a pushed "+

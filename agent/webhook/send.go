@@ -21,6 +21,7 @@ import (
 	"quorate/config"
 	"quorate/internal/base/ownaddr"
 	"quorate/internal/base/userfile"
+	"quorate/internal/program/scriptpolicy"
 	"quorate/node/host/notify"
 )
 
@@ -68,7 +69,7 @@ func portOf(u *url.URL) string {
 // URL. It makes one attempt and does not pace requests: see Limits.
 func Send(ctx context.Context, h config.Webhook, m alert.Message,
 	p *notify.Policy) (answer string, err error) {
-	defer func() { err = notify.Lacking(err) }()
+	defer func() { err = scriptpolicy.WithRemedy(err) }()
 	if h, err = Open(h, p); err != nil {
 		return "", err
 	}

@@ -22,7 +22,6 @@ import (
 	"quorate/api/health"
 	"quorate/config"
 	"quorate/internal/program/scriptpolicy"
-	"quorate/node/host/notify"
 )
 
 // message has a move, a problem with markup in it, something worse, and what is over.
@@ -158,7 +157,7 @@ func TestPolicyRefusesLocalAddresses(t *testing.T) {
 	}
 	for _, a := range addrs {
 		err := scriptpolicy.New(path).Reaches(a)
-		if f, ok := errors.AsType[*notify.Forbidden](err); !ok || f.Line != "connect "+a.String() {
+		if f, ok := errors.AsType[*scriptpolicy.Forbidden](err); !ok || f.Line != "connect "+a.String() {
 			t.Errorf("%v: %v", a, err)
 		}
 	}

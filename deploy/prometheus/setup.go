@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorate/agent/identity"
+	"quorate/api/remote"
 )
 
 // Rules are the alerts.
@@ -48,7 +49,7 @@ const scrapeConfig = `- job_name: NAME
 `
 
 // New makes the files for a user of the cluster, who is a viewer.
-func New(c *identity.Context) (*Setup, error) {
+func New(c *remote.Context) (*Setup, error) {
 	s := &Setup{Name: "quorate"}
 	if name := word(c.Cluster.Name); name != s.Name {
 		s.Name += "-" + name

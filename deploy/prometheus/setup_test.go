@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/api/remote"
 	"quorate/cluster"
 	"quorate/internal/harness/testenv"
 )
@@ -19,13 +19,13 @@ func TestScript(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	testenv.Need(t, "promtool", "systemd-analyze")
-	key, pem, err := identity.NewUserKey()
+	key, pem, err := remote.NewUserKey()
 	if err != nil {
 		t.Fatal(err)
 	}
 	made := api.CreatedUser{User: api.User{Name: "prometheus"}, Cluster: api.ClusterInfo{Name: "edge $(id)"},
 		Members: []cluster.Member{{Name: "d1", Address: "192.0.2.1:8377", Key: key}}}
-	s, err := New(identity.NewContext(made, pem))
+	s, err := New(remote.NewContext(made, pem))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,14 +9,6 @@ import (
 	"quorate/node/host/internal/query"
 )
 
-const (
-	// LockName is the file in the run directory that a running clusterd keeps locked.
-	LockName = control.LockName
-)
-
-// NoteAlone returns the content of this process's lock file.
-func NoteAlone(file, stateDir string) []byte { return control.LockContent(file, stateDir) }
-
 // ReadNote parses the lock file in runDir. It returns zero values if no clusterd is running.
 func ReadNote(runDir string) (pid int, file, stateDir string) { return control.ReadLock(runDir) }
 

@@ -196,7 +196,7 @@ func (s *session) storeLanes(end time.Duration) *sim.StoreLanes {
 	lanes.None = nil // the leaders are not in order yet
 	slices.SortStableFunc(lanes.Leaders, func(a, b sim.Span) int { return cmp.Compare(a.From, b.From) })
 	if len(lanes.Leaders) > 0 {
-		lanes.None = sim.Gaps(lanes.Leaders, lanes.Leaders[0].From, end)
+		lanes.None = timeline.Gaps(lanes.Leaders, lanes.Leaders[0].From, end)
 	}
 	return lanes
 }

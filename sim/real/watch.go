@@ -295,7 +295,7 @@ func (s *session) bound(hosts ...*host) (longest time.Duration) {
 			continue
 		}
 		for _, i := range h.conf.Instances {
-			longest = max(longest, sim.MasterDown(i))
+			longest = max(longest, invariant.MasterDown(i))
 		}
 	}
 	return longest

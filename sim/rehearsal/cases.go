@@ -12,6 +12,7 @@ import (
 	"quorate/config"
 	"quorate/node"
 	"quorate/sim"
+	"quorate/sim/internal/invariant"
 	"quorate/sim/scenario"
 	"quorate/vrrp"
 )
@@ -165,10 +166,10 @@ const maxPhases = 16
 func (o *operator) phase(k kind, f *flock, did, text string) phase {
 	p := phase{kind: k, did: did, victim: f.owner.name, bound: 10 * time.Second}
 	for _, i := range f.instances {
-		p.bound, p.advert = max(p.bound, sim.MasterDown(i)+10*time.Second), max(p.advert, i.AdvertInt.V)
+		p.bound, p.advert = max(p.bound, invariant.MasterDown(i)+10*time.Second), max(p.advert, i.AdvertInt.V)
 		for _, m := range o.nodes {
 			if other := m.instance(i.Name); m != f.owner && other != nil {
-				p.worst = max(p.worst, sim.MasterDownAt(other, m.status[i.Name].Priority))
+				p.worst = max(p.worst, invariant.MasterDownAt(other, m.status[i.Name].Priority))
 			}
 		}
 		vips := o.namedVIPs(i)
@@ -259,7 +260,7 @@ func (o *operator) cases() (list []Case) {
 		for _, v := range o.nodes[0].conf.VirtualServers {
 			for _, r := range v.RealServers {
 				for _, c := range r.Checks {
-					long = max(long, sim.CheckTime(c).Round(time.Second))
+					long = max(long, invariant.CheckTime(c).Round(time.Second))
 				}
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"quorate/config"
 	"quorate/sim"
+	"quorate/sim/internal/invariant"
 	"quorate/vrrp"
 )
 
@@ -361,7 +362,7 @@ func (o *operator) findServers() {
 		// The last one is the first that the kernel sends a client to.
 		last := v.RealServers[len(v.RealServers)-1]
 		if k := slices.IndexFunc(last.Checks,
-			func(c *config.Check) bool { return !sim.OverTCP(c.Kind) }); k >= 0 {
+			func(c *config.Check) bool { return !invariant.OverTCP(c.Kind) }); k >= 0 {
 			o.unserved = "server faults are not simulated with " + last.Checks[k].Kind
 			continue
 		}

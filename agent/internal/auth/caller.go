@@ -18,6 +18,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/program/memberkey"
 	"quorate/internal/rules/problem"
 )
 
@@ -44,7 +45,7 @@ func (a *Authenticator) Author(r *http.Request, claimed string) string {
 		}
 		name += "@" + a.Self.Name()
 	case *tls.Conn:
-		if k, ok := identity.PeerKey(c.ConnectionState()); ok {
+		if k, ok := memberkey.PeerKey(c.ConnectionState()); ok {
 			if m, ok := a.Self.Trust.Holder(k); ok {
 				name = "member " + m.Name + "@" + a.Self.Name()
 			} else if u, ok := a.userOf(k); ok {

@@ -15,6 +15,7 @@ import (
 	"quorate/agent/internal/localstore"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/internal/program/memberkey"
 )
 
 // Gate tracks the connections on the cluster port.
@@ -70,7 +71,7 @@ const removalGrace = 10 * time.Second
 // rare to trigger a report.
 func (gate *Gate) RejectUnknown(g *inbound.Conn, cs tls.ConnectionState) {
 	why, member := inbound.NoKey, cluster.Member{}
-	k, ok := identity.PeerKey(cs)
+	k, ok := memberkey.PeerKey(cs)
 	if gate.Store.NoteLost(k) {
 		return
 	}
@@ -91,7 +92,7 @@ func (gate *Gate) RejectUnknown(g *inbound.Conn, cs tls.ConnectionState) {
 // Recognise finds the member whose key the peer holds. From then on, the connection is closed when
 // that membership ends.
 func (gate *Gate) Recognise(g *inbound.Conn, cs tls.ConnectionState) (cluster.Member, bool) {
-	k, ok := identity.PeerKey(cs)
+	k, ok := memberkey.PeerKey(cs)
 	if !ok {
 		return cluster.Member{}, false
 	}
@@ -123,7 +124,7 @@ func (gate *Gate) AuthorizeStore(c net.Conn, claimed cluster.Member) (address st
 	m, err := gate.MemberOf(c)
 	switch {
 	case errors.Is(err, errUnknownKey):
-		k, _ := identity.PeerKey(c.(*tls.Conn).ConnectionState())
+		k, _ := memberkey.PeerKey(c.(*tls.Conn).ConnectionState())
 		return "", errors.New(cmp.Or(gate.Store.LostMessage(k), err.Error()))
 	case err != nil:
 		return "", err

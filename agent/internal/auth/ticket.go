@@ -18,6 +18,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/program/memberkey"
 )
 
 // Internal is the dashboard's in-process connection to the API.
@@ -40,7 +41,7 @@ func isInternal(r *http.Request) bool {
 func (a *Authenticator) Ticket(text string) (browser.Ticket, error) {
 	id := a.Self.ID()
 	t, err := browser.Read(text, a.Self.Now(), a.Self.Trust.Member, func(k cluster.Key) api.Role {
-		if k == identity.PublicKey(id.Key) {
+		if k == memberkey.Public(id.Key) {
 			return api.Admin
 		}
 		return a.RoleOfKey(k)

@@ -23,6 +23,7 @@ import (
 	"quorate/cluster/raftstore"
 	"quorate/internal/base/nowait"
 	"quorate/internal/base/pulse"
+	"quorate/internal/program/memberkey"
 )
 
 // Serve starts serving in goroutines of wg, until stop is called. control is the control socket.
@@ -105,7 +106,7 @@ func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q
 		q.dashboard.conns.Push(ctx, c)
 		return
 	}
-	s.Self.Trust.Shown(identity.PeerKeys(cs))
+	s.Self.Trust.Shown(memberkey.PeerKeys(cs))
 	m, known := s.Gate.Recognise(g, cs)
 	if cs.NegotiatedProtocol == locator.Proto {
 		if !s.Locator.Answer(ctx, c) {
@@ -118,7 +119,7 @@ func (s *Server) handshake(ctx context.Context, tcp net.Conn, g *inbound.Conn, q
 	if isHTTP {
 		allowPauses(tcp)
 	}
-	if k, _ := identity.PeerKey(cs); !known && isHTTP && s.Auth.RoleOfKey(k) != api.Anybody {
+	if k, _ := memberkey.PeerKey(cs); !known && isHTTP && s.Auth.RoleOfKey(k) != api.Anybody {
 		s.Gate.Conns.Identify(g, k, true)
 		q.known.Push(ctx, c)
 		return

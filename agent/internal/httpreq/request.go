@@ -8,9 +8,9 @@ import (
 	"net"
 	"net/http"
 
-	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/program/memberkey"
 )
 
 type (
@@ -66,7 +66,7 @@ func Conn(r *http.Request) net.Conn {
 // Key returns the key that the caller has proved to hold, or the zero key, which nobody has.
 func Key(r *http.Request) (k cluster.Key) {
 	if r.TLS != nil {
-		k, _ = identity.PeerKey(*r.TLS)
+		k, _ = memberkey.PeerKey(*r.TLS)
 	}
 	return k
 }

@@ -10,6 +10,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/cluster/raftstore"
+	"quorate/internal/base/durable"
 	"quorate/node/host/statedir"
 )
 
@@ -111,7 +112,7 @@ func stage(dir string) (err error) {
 	if _, err := id.Rekey(); err != nil {
 		return err
 	}
-	if err := identity.ReplaceFile(filepath.Join(tmp, seedName), seed[:]); err != nil {
+	if err := durable.ReplaceFile(filepath.Join(tmp, seedName), seed[:]); err != nil {
 		return err
 	}
 	// An operator who went back to 506b534 may have left the files of an earlier attempt.

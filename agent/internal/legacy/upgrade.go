@@ -11,8 +11,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"quorate/agent/identity"
 	"quorate/cluster"
+	"quorate/internal/base/durable"
+	"quorate/internal/program/memberkey"
 )
 
 // SchemaVersion is supported by every release that converts state directories. The cluster can
@@ -38,7 +39,7 @@ func (s seed) key(member uint64) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(h.Sum(nil))
 }
 
-func (s seed) public(member uint64) cluster.Key { return identity.PublicKey(s.key(member)) }
+func (s seed) public(member uint64) cluster.Key { return memberkey.Public(s.key(member)) }
 
 // Upgrade is an upgrade from 506b534 that is not complete yet.
 type Upgrade struct {
@@ -77,7 +78,7 @@ func (u *Upgrade) RevokeOnce(revoke func() error) error {
 	if err := revoke(); err != nil {
 		return err
 	}
-	return identity.ReplaceFile(path, nil)
+	return durable.ReplaceFile(path, nil)
 }
 
 // Finish deletes the old files, and the CA key with them. The seed is deleted last, so that an

@@ -15,6 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/internal/base/durable"
 	"quorate/internal/base/pulse"
 )
 
@@ -171,7 +172,7 @@ func (mgr *Manager) leave(ctx context.Context, release func() error) {
 	mgr.self.Log.Error("this director was removed from the cluster: releasing its VIPs and services", "next",
 		api.RemovedTodo(mgr.self.ID().Self()))
 	for ctx.Err() == nil {
-		err := identity.ReplaceFile(filepath.Join(mgr.self.Dir, identity.RemovalName),
+		err := durable.ReplaceFile(filepath.Join(mgr.self.Dir, identity.RemovalName),
 			append(cluster.JSON(r), '\n'))
 		if err == nil {
 			err = release()

@@ -13,6 +13,7 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/base/durable"
 )
 
 // bookName is the file of the state directory that has the moves.
@@ -63,7 +64,7 @@ func (b *book) put(id uint64, m move) error {
 	if b.moves[id] = m; m == (move{}) {
 		delete(b.moves, id)
 	}
-	err := identity.ReplaceFile(filepath.Join(b.self.Dir, bookName), append(cluster.JSON(b.moves), '\n'))
+	err := durable.ReplaceFile(filepath.Join(b.self.Dir, bookName), append(cluster.JSON(b.moves), '\n'))
 	if err != nil {
 		b.self.Log.Warn("cannot save a member's new address; it is known only until clusterd restarts",
 			"error", err)

@@ -16,6 +16,7 @@ import (
 	"quorate/agent/push"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/program/memberkey"
 )
 
 // Proto is the ALPN name of one question and its answer, both in JSON.
@@ -74,11 +75,11 @@ func (s *Service) ask(ctx context.Context, address string, q question) (r reply,
 	}
 	defer func() { _ = plain.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = plain.Close() })()
-	cfg := identity.ClientTLS(s.Self.ID().Cert, cluster.Key{}, Proto, nil)
+	cfg := memberkey.ClientTLS(s.Self.ID().Cert, cluster.Key{}, Proto, nil)
 	cfg.NextProtos = append(cfg.NextProtos, identity.ProtoHTTP)
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		var known bool
-		if r.from, known = s.holder(identity.PeerKeys(cs)); !known {
+		if r.from, known = s.holder(memberkey.PeerKeys(cs)); !known {
 			return errStranger
 		}
 		return nil
@@ -123,7 +124,7 @@ func (s *Service) Answer(ctx context.Context, c *tls.Conn) (known bool) {
 	defer func() { _ = c.Close() }()
 	_ = c.SetDeadline(time.Now().Add(askTimeout)) // fails only for a closed connection
 	var q question
-	key, _ := identity.PeerKey(c.ConnectionState())
+	key, _ := memberkey.PeerKey(c.ConnectionState())
 	caller, known := s.holder([]cluster.Key{key})
 	if read(c, &q) != nil {
 		return known

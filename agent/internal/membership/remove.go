@@ -22,6 +22,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/base/pulse"
+	"quorate/internal/program/memberkey"
 	"quorate/node"
 )
 
@@ -101,7 +102,7 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 		return m, notRemoved(name, err)
 	}
 	if c, ok := httpreq.Conn(r).(*tls.Conn); ok {
-		k, _ := identity.PeerKey(c.ConnectionState())
+		k, _ := memberkey.PeerKey(c.ConnectionState())
 		if g, ok := inbound.Of(c); ok && k == m.Key {
 			s.Gate.Conns.Keep(g) // so that the removed member gets the reply
 		}

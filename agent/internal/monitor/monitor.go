@@ -16,6 +16,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/internal/base/durable"
 	"quorate/internal/base/fdlimit"
 	"quorate/internal/base/pulse"
 	"quorate/node"
@@ -41,7 +42,7 @@ const (
 // RepairStateDir restores damaged files from their spare copies, and returns a message for each.
 func RepairStateDir(dir string) []string {
 	reports := (&generations.Dir{Path: local.GenerationsDir(dir)}).Repair()
-	if report := statedir.NodeFile(dir).Repair(identity.ReplaceFile); report != "" {
+	if report := statedir.NodeFile(dir).Repair(durable.ReplaceFile); report != "" {
 		reports = append(reports, report)
 	}
 	return reports

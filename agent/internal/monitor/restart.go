@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/internal/base/durable"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -31,7 +31,7 @@ func (m *Monitor) WatchStops(ctx context.Context) {
 		m.Self.Journal.Add(node.Entry{Time: m.Self.Now(), Node: m.Self.Name(), Event: node.EventHostUncleanStop,
 			Detail: "clusterd restarted after " + cause, Facts: facts, Warn: true})
 	}
-	_ = identity.ReplaceFile(path, []byte(boot)) // WatchDisk reports a disk that cannot be written
+	_ = durable.ReplaceFile(path, []byte(boot)) // WatchDisk reports a disk that cannot be written
 	for _, e := range m.Self.Journal.List(m.Self.Now().Add(-uncleanShownFor)) {
 		if e.Event == node.EventHostUncleanStop {
 			m.unclean.Store(&e)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"quorate/internal/program/control"
 	"quorate/internal/program/dropin"
 	"quorate/node/host"
 	"quorate/node/host/statedir"
@@ -96,7 +97,7 @@ func (s *settings) forgetWorkers() {
 	}
 	files, _ := os.ReadDir(s.runDir)
 	for _, f := range files {
-		if f.Name() != host.LockName && f.Name() != "clusterd.log" {
+		if f.Name() != control.LockName && f.Name() != "clusterd.log" {
 			_ = os.RemoveAll(filepath.Join(s.runDir, f.Name()))
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"syscall"
 
+	"quorate/internal/program/control"
 	"quorate/internal/program/dropin"
-	"quorate/node/host"
 )
 
 func (s *settings) pidPath() string {
@@ -22,7 +22,7 @@ func (s *settings) pidPath() string {
 // lockPath is locked by the clusterd that uses the run directory. Only root can open it: whoever
 // can open a file can lock it, so a lock on the pid file, which everybody reads, could be held by
 // anybody.
-func (s *settings) lockPath() string { return filepath.Join(s.runDir, host.LockName) }
+func (s *settings) lockPath() string { return filepath.Join(s.runDir, control.LockName) }
 
 // claimRunDir locks the run directory, so that a second clusterd is refused, and writes the pid
 // file.
@@ -62,7 +62,7 @@ func (s *settings) claimRunDir() (release func(), err error) {
 	}
 	if lock.Truncate(0) == nil {
 		// for clusterctl to read; nothing here depends on it
-		_, _ = lock.Write(host.NoteAlone(alone, stateDir))
+		_, _ = lock.Write(control.LockContent(alone, stateDir))
 	}
 	if s.note.ID != "" {
 		err = errors.Join(s.note.Save(), os.MkdirAll(filepath.Dir(s.pidFile), 0o755))

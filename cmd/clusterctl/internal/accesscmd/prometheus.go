@@ -8,11 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/api/remote"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/deploy/grafana"
 	"quorate/deploy/prometheus"
+	"quorate/internal/base/durable"
 	"quorate/internal/program/console"
 )
 
@@ -55,14 +56,14 @@ previous key stops working.`,
 			}
 			req := api.UserRequest{Name: user, Role: api.Viewer, By: cli.Author()}
 			var pem []byte
-			if req.Key, pem, err = identity.NewUserKey(); err != nil {
+			if req.Key, pem, err = remote.NewUserKey(); err != nil {
 				return err
 			}
 			u, err := cl.AddUser(ctx, req)
 			if err != nil {
 				return err
 			}
-			s, err := prometheus.New(identity.NewContext(u, pem))
+			s, err := prometheus.New(remote.NewContext(u, pem))
 			if err != nil {
 				return err
 			}
@@ -73,7 +74,7 @@ previous key stops working.`,
 				return err
 			}
 			for _, f := range s.Files {
-				if err := identity.ReplaceFile(filepath.Join(dir, f.Name), []byte(f.Text)); err != nil {
+				if err := durable.ReplaceFile(filepath.Join(dir, f.Name), []byte(f.Text)); err != nil {
 					return err
 				}
 			}

@@ -11,11 +11,11 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
-	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/api/remote"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/program/console"
-	"quorate/node/host/notify"
+	"quorate/internal/program/scriptpolicy"
 )
 
 func User(c *cli.Session) *cobra.Command {
@@ -38,8 +38,8 @@ and access any file as root. To install the default policy, run as root:
   mkdir -p /etc/quorate
   clusterctl policy > /etc/quorate/policy`,
 		RunE: func(*cobra.Command, []string) error {
-			return c.Print(map[string]string{"policy": notify.DefaultPolicy},
-				func(w io.Writer) { console.Say(w, "%s", notify.DefaultPolicy) })
+			return c.Print(map[string]string{"policy": scriptpolicy.Default},
+				func(w io.Writer) { console.Say(w, "%s", scriptpolicy.Default) })
 		}}
 }
 
@@ -70,7 +70,7 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 			var pem []byte
 			var err error
 			req.Name, req.Role = args[0], api.Role(role)
-			if req.Key, pem, err = identity.NewUserKey(); err != nil {
+			if req.Key, pem, err = remote.NewUserKey(); err != nil {
 				return err
 			}
 			var pass cli.Secret
@@ -80,7 +80,7 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 					return err
 				}
 			}
-			file = cmp.Or(file, args[0]+identity.ContextSuffix)
+			file = cmp.Or(file, args[0]+remote.ContextSuffix)
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()
 			u, err := cl.AddUser(ctx, req)
@@ -96,13 +96,13 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 					expiry(u.User))
 				console.Say(w,
 					"the key is in %s. Move this file to %s's machine, as ~/.config/quorate/%s. The user "+
-						"can then run:\n", file, u.Name, u.Cluster.Name+identity.ContextSuffix)
+						"can then run:\n", file, u.Name, u.Cluster.Name+remote.ContextSuffix)
 				console.Say(w, "  clusterctl --context %s status\n", shellescape.Quote(u.Cluster.Name))
 			})
 		}}
 	cmd.Flags().StringVar(&role, "role", "", "`role` of the user: viewer, operator or admin")
 	cmd.Flags().StringVar(&file, "file", "", "write the context to `FILE` (default: NAME"+
-		identity.ContextSuffix+")")
+		remote.ContextSuffix+")")
 	cmd.Flags().BoolVar(&sealed, "passphrase", false,
 		"encrypt the key with a passphrase; every command will ask for it")
 	cli.PassphraseFlag(cmd, &passFile)
@@ -113,7 +113,7 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 
 // saveContext writes a user's context file. With an empty passphrase, the key is not encrypted.
 func saveContext(u api.CreatedUser, pem []byte, pass, path string) error {
-	c := identity.NewContext(u, pem)
+	c := remote.NewContext(u, pem)
 	if pass != "" {
 		if err := c.Seal(pass); err != nil {
 			return err
@@ -200,11 +200,11 @@ stop working too.`,
 			if err != nil {
 				return err
 			}
-			path, err := identity.ContextPath(c.Context)
+			path, err := remote.ContextPath(c.Context)
 			if err != nil {
 				return err
 			}
-			key, pem, err := identity.NewUserKey()
+			key, pem, err := remote.NewUserKey()
 			if err != nil {
 				return err
 			}

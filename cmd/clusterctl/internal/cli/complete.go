@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/api/remote"
 )
 
 // completionTimeout is short, because a user has just pressed Tab.
@@ -32,7 +32,7 @@ func (c *Session) CompleteArg(f Completer) cobra.CompletionFunc {
 func (c *Session) complete(f Completer) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if c.Context != "" {
-			if from, err := identity.LoadContext(c.Context); err != nil || from.IsSealed() {
+			if from, err := remote.LoadContext(c.Context); err != nil || from.IsSealed() {
 				return nil, cobra.ShellCompDirectiveNoFileComp // a completion must not prompt
 			}
 		}

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/api/health"
+	"quorate/api/remote"
 	"quorate/internal/base/pulse"
 	"quorate/internal/program/console"
 )
@@ -23,9 +23,9 @@ type Session struct {
 	Socket  string // the control socket of the local clusterd
 	Context string // the name or file of a remote cluster's context; empty for the local clusterd
 
-	remote     *identity.Context // Context, once it is loaded
-	noDaemon   error             // see whyNoDaemon
-	passphrase string            // that unseals its key
+	remote     *remote.Context // Context, once it is loaded
+	noDaemon   error           // see whyNoDaemon
+	passphrase string          // that unseals its key
 }
 
 // AddFlags adds the global flags that select the cluster.
@@ -79,25 +79,26 @@ func (c *Session) ClientFor(ctx context.Context, limit time.Duration) (context.C
 }
 
 // LoadContext reads the file of --context, and asks for its passphrase if it is sealed.
-func (c *Session) LoadContext() (remote *identity.Context, passphrase string, err error) {
+func (c *Session) LoadContext() (loaded *remote.Context, passphrase string, err error) {
 	if c.remote != nil {
 		return c.remote, c.passphrase, nil
 	}
-	if remote, err = identity.LoadContext(c.Context); err != nil {
+	loaded, err = remote.LoadContext(c.Context)
+	if err != nil {
 		return nil, "", err
 	}
-	if remote.IsSealed() {
+	if loaded.IsSealed() {
 		secret, err := c.ReadSecret("passphrase", " of "+c.Context, "QUORATE_PASSPHRASE_FILE",
 			os.Getenv("QUORATE_PASSPHRASE_FILE"), false)
 		if err != nil {
 			return nil, "", api.Errorf(api.CodeUsage, "cannot decrypt context %s: %v", c.Context, err)
 		}
-		if c.passphrase, err = secret.Try(remote.Unseal); err != nil {
+		if c.passphrase, err = secret.Try(loaded.Unseal); err != nil {
 			return nil, "", err
 		}
 	}
-	c.remote = remote
-	return remote, c.passphrase, nil
+	c.remote = loaded
+	return loaded, c.passphrase, nil
 }
 
 // failingTransport fails every request with the reason why a context cannot be used.

@@ -10,6 +10,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/internal/program/dropin"
+	"quorate/internal/program/memberkey"
 	"quorate/node/host/generations"
 )
 
@@ -34,7 +35,7 @@ func refuseClone(ctx context.Context, stateDir string, isRunning bool) error {
 func answersAs(ctx context.Context, id *identity.Identity) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	cfg := identity.ClientTLS(id.Cert, id.Self().Key, identity.ProtoHTTP,
+	cfg := memberkey.ClientTLS(id.Cert, id.Self().Key, identity.ProtoHTTP,
 		func() error { return errors.New("the host has another key") })
 	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", id.Address)
 	if err == nil {

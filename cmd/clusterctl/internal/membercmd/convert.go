@@ -25,6 +25,7 @@ import (
 	"quorate/cmd/clusterctl/internal/input"
 	"quorate/config"
 	"quorate/config/diff"
+	"quorate/internal/base/durable"
 	"quorate/internal/program/console"
 	"quorate/internal/program/control"
 	"quorate/node/host/conffile"
@@ -173,7 +174,7 @@ func (v *conversion) run(ctx context.Context) error {
 		v.copyJournals()
 		err := (&generations.Dir{Path: filepath.Join(v.stateDir, "generations")}).SaveLocalConfig(&v.local)
 		if err == nil {
-			err = identity.ReplaceFile(filepath.Join(v.stateDir, statedir.ConvertedName), []byte(v.local.Path))
+			err = durable.ReplaceFile(filepath.Join(v.stateDir, statedir.ConvertedName), []byte(v.local.Path))
 		}
 		if err == nil {
 			err = syscall.Kill(v.pid, supervisor.SignalUpgrade)
@@ -215,7 +216,7 @@ func (v *conversion) copyJournals() {
 			continue
 		}
 		if b, err := statedir.ReadFile(v.journals, filepath.Base(path)); err == nil {
-			_ = identity.ReplaceFile(to, b)
+			_ = durable.ReplaceFile(to, b)
 		}
 	}
 }
