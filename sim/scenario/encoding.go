@@ -1,9 +1,7 @@
 package scenario
 
 import (
-	"encoding/binary"
 	"strings"
-	"unicode/utf16"
 
 	"quorate/internal/base/textfile"
 )
@@ -15,23 +13,12 @@ func decode(file string) (text string, encode func(string) string) {
 		if form&textfile.CR != 0 {
 			s = strings.ReplaceAll(s, "\n", "\r")
 		}
-		if form&textfile.BOM != 0 {
+		if form&textfile.BOM != 0 || form&textfile.UTF16 != 0 && file[0] >= 0xfe {
 			s = "\ufeff" + s
 		}
-		if form&textfile.UTF16 == 0 {
-			return s
+		if form&textfile.UTF16 != 0 {
+			s, _ = textfile.Wide(file).NewEncoder().String(s) // replaces invalid UTF-8, so it cannot fail
 		}
-		var order binary.AppendByteOrder = binary.LittleEndian
-		if file[0] == 0xfe || file[0] == 0 {
-			order = binary.BigEndian
-		}
-		var b []byte
-		if file[0] >= 0xfe { // a byte order mark
-			b = []byte(file[:2])
-		}
-		for _, u := range utf16.Encode([]rune(s)) {
-			b = order.AppendUint16(b, u)
-		}
-		return string(b)
+		return s
 	}
 }

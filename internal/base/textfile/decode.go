@@ -4,8 +4,10 @@ import (
 	"errors"
 	"io"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
 )
 
 // Form is the set of conversions that Decode applied. It is zero for ordinary text.
@@ -84,38 +86,25 @@ func ReadLine(r io.Reader) (string, error) {
 	}
 }
 
-// fromUTF16 converts well-formed UTF-16 that has no NUL character. Without a byte order mark, the
-// first two characters must be ASCII, so that every second byte is zero.
-func fromUTF16(raw string) (text string, ok bool) {
-	if len(raw) < 2 || len(raw)%2 != 0 {
-		return "", false
-	}
-	var low, high int // offsets within a code unit
+// Wide returns the UTF-16 encoding that raw starts with, or nil. Without a byte order mark, the first
+// two characters must be ASCII, so that every second byte is zero.
+func Wide(raw string) encoding.Encoding {
 	switch {
-	case raw[:2] == "\xff\xfe", len(raw) >= 4 && raw[1] == 0 && raw[3] == 0 && raw[0]|raw[2] < utf8.RuneSelf:
-		high = 1
-	case raw[:2] == "\xfe\xff", len(raw) >= 4 && raw[0] == 0 && raw[2] == 0 && raw[1]|raw[3] < utf8.RuneSelf:
-		low = 1
-	default:
+	case strings.HasPrefix(raw, "\xff\xfe"), len(raw) >= 4 && raw[1] == 0 && raw[3] == 0 && raw[0]|raw[2] < utf8.RuneSelf:
+		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
+	case strings.HasPrefix(raw, "\xfe\xff"), len(raw) >= 4 && raw[0] == 0 && raw[2] == 0 && raw[1]|raw[3] < utf8.RuneSelf:
+		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
+	}
+	return nil
+}
+
+// fromUTF16 converts well-formed UTF-16 that has no NUL character.
+func fromUTF16(raw string) (text string, ok bool) {
+	wide := Wide(raw)
+	if wide == nil {
 		return "", false
 	}
-	unit := func(i int) rune { return rune(raw[i+high])<<8 | rune(raw[i+low]) }
-	var b strings.Builder
-	b.Grow(len(raw) / 2)
-	for i := 0; i < len(raw); i += 2 {
-		r := unit(i)
-		if utf16.IsSurrogate(r) {
-			if i += 2; i == len(raw) {
-				return "", false
-			}
-			if r = utf16.DecodeRune(r, unit(i)); r == utf8.RuneError {
-				return "", false
-			}
-		}
-		if r == 0 {
-			return "", false
-		}
-		b.WriteRune(r)
-	}
-	return b.String(), true
+	text, _ = wide.NewDecoder().String(raw) // replaces what is malformed, which then does not convert back
+	back, _ := wide.NewEncoder().String(text)
+	return text, back == raw && !strings.Contains(text, "\x00")
 }
