@@ -53,6 +53,8 @@ type Neighbour struct {
 	Keeps []string `json:"keeps,omitempty"`
 	// Stances has its part in each election, by instance; nil from an older release.
 	Stances map[string]isolation.Stance `json:"stances,omitempty"`
+	// Mortal has no effect. Release 0.7.0 stored it.
+	Mortal bool `json:"mortal,omitempty"`
 }
 
 // Neighbours replaces the list of members.
