@@ -41,7 +41,7 @@ func TestFindMember(t *testing.T) {
 		{"other secret", refused, func(_ Request, s *tls.ConnectionState) any { return proof(identity.Token{}, s) }},
 		{"echo", refused, func(r Request, _ *tls.ConnectionState) any { return Admission{Proof: r.Proof} }},
 		{"none", refused, func(Request, *tls.ConnectionState) any { return Admission{} }},
-		{"old release", "too old", func(Request, *tls.ConnectionState) any {
+		{"old release", `unknown field "proof"`, func(Request, *tls.ConnectionState) any {
 			return api.Errorf(api.CodeUsage, `request body: json: unknown field "proof"`)
 		}},
 	} {

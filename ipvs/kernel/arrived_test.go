@@ -47,7 +47,8 @@ func TestArrived(t *testing.T) {
 		t.Fatal("nothing is reset before")
 	}
 	for range 2 {
-		if err := SetArrived(map[netip.Addr]time.Duration{netip.MustParseAddr(came): lasts, netip.MustParseAddr(came6): lasts}); err != nil {
+		both := map[netip.Addr]time.Duration{netip.MustParseAddr(came): lasts, netip.MustParseAddr(came6): lasts}
+		if err := SetArrived(both); err != nil {
 			t.Fatal(err)
 		}
 	}
