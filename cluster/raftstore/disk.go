@@ -262,7 +262,9 @@ func (d *walDisk) Close() error {
 	defer d.mu.Unlock()
 	if d.lock != nil {
 		defer func() {
-			_ = d.lock.Close() // which unlocks
+			// Closing alone would not unlock while a child process that is being started has a copy of the descriptor.
+			_ = syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN)
+			_ = d.lock.Close()
 			d.lock = nil
 		}()
 	}
