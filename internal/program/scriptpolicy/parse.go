@@ -149,8 +149,7 @@ func (r *rules) addPath(words []string) (remedy string) {
 	st, err := os.Stat(given)
 	switch {
 	case !filepath.IsAbs(given):
-		return replaceWith + strings.Join(append([]string{word, "/" + given}, words[2:]...), " ") +
-			", if that is the correct path"
+		return "replace " + given + " with /" + given + ", if that is the correct path"
 	case strings.Contains(given, "*"):
 		return `remove the wildcard: list each file on its own line, or name the directory with a ` +
 			`trailing "/"`

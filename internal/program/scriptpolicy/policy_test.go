@@ -62,15 +62,15 @@ func TestPolicy(t *testing.T) {
 		"</dev/tcp/127.0.0.1/80":                                 "",
 		"/usr/bin/timeout 1 /bin/bash -c </dev/tcp/::1/80":       "",
 
-		"/bin/sh -c id":                                     "run /usr/bin/sh -c id",
+		"/bin/sh -c id":                                     "run /usr/bin/sh ********",
 		"/bin/sh DIR/scripts/notes":                         "run DIR/scripts/notes",
 		"DIR/scripts/bin/id":                                "run /usr/bin/id",
 		"DIR/scripts/../../../../../../usr/bin/id":          "run /usr/bin/id",
-		"/usr/bin/nc -uadmin:s3cr3t":                        "run /usr/bin/nc -uadmin:********",
-		"/usr/bin/killall -9 sshd":                          "run /usr/bin/killall -9 sshd",
-		"/usr/bin/killall -0 x -9":                          "run /usr/bin/killall -0 x -9",
+		"/usr/bin/nc -uadmin:s3cr3t":                        "run /usr/bin/nc ********",
+		"/usr/bin/killall -9 sshd":                          "run /usr/bin/killall ********",
+		"/usr/bin/killall -0 x -9":                          "run /usr/bin/killall ********",
 		"/usr/bin/killall":                                  "run /usr/bin/killall",
-		"/usr/bin/systemctl is-active -H x":                 "run /usr/bin/systemctl is-active -H x",
+		"/usr/bin/systemctl is-active -H x":                 "run /usr/bin/systemctl ********",
 		"/usr/bin/timeout -s /bin/bash -c </dev/tcp/::1/80": "run /usr/bin/timeout",
 		"/usr/bin/bash -c </dev/tcp/::1/80;id":              "run /usr/bin/bash",
 		"/usr/bin/curl -o /etc/cron.d/x http://x/":          "run /usr/bin/curl",
@@ -135,17 +135,17 @@ func TestPolicyFaults(t *testing.T) {
 		reads, connects bool
 	}{
 		{"run " + dir + "/", "", true, true},
-		{"run usr/bin/curl -s *", "run /usr/bin/curl -s *, if that is the correct path", true, true},
+		{"run usr/bin/curl -s *", "replace usr/bin/curl with /usr/bin/curl, if that is the correct path", true, true},
 		{"run " + dir, "run " + dir + "/", true, true},
 		{"run " + dir + "/*.sh", "list each file on its own line", true, true},
 		{"run", "run /PROGRAM or run /DIRECTORY/", true, true},
-		{"write run/x", "write /run/x", true, true},
+		{"write run/x", "with /run/x", true, true},
 		{"socket adm viewr", "socket GROUP ROLE, where ROLE is viewer, operator or admin", true, true},
 		{"allow everything",
 			`start the line with "run", "user", "group", "write", "read", "connect" or "socket"`,
 			false, false},
 		{"raed /etc/ssl/", `"run", "user", "group"`, false, false},
-		{"read etc/ssl/", "read /etc/ssl/", false, true},
+		{"read etc/ssl/", "with /etc/ssl/", false, true},
 		{"read /etc/ssl/ /etc/pki/", "read /FILE or read /DIRECTORY/", false, true},
 		{"connect http://192.0.2.1/", "connect HOST", true, false},
 	} {
@@ -154,7 +154,7 @@ func TestPolicyFaults(t *testing.T) {
 		f := p.Faults()[file+" line 2"]
 		if (f.Text == "") != (c.better == "") || !strings.Contains(f.Todo, c.better) ||
 			f.Text != "" && f.Text != fmt.Sprintf("%s line 2 is invalid and allows nothing: %q",
-				file, c.line) {
+				file, strings.Replace(c.line, "-s *", "********", 1)) {
 			t.Errorf("%s: %q, %q, want %q", c.line, f.Text, f.Todo, c.better)
 		}
 		if _, err := p.Admit([]string{"/usr/bin/true"}, nil, nil); err != nil {

@@ -19,13 +19,16 @@ import (
 	"quorate/config"
 )
 
+// commandFree are the keywords of a policy whose lines have no command. A mistyped keyword may have one.
+var commandFree = []string{"user", "group", "write", "read", "connect", "socket"}
+
 // MaskLine returns a line of a policy with asterisks in place of a command's arguments.
 func MaskLine(line string) string {
 	words, program := strings.Fields(line), 1
 	if exactLine.MatchString(line) {
 		program = 2
 	}
-	if len(words) <= program {
+	if len(words) <= program || slices.Contains(commandFree, words[0]) {
 		return strings.Join(words, " ")
 	}
 	end := len(words)

@@ -92,7 +92,7 @@ func TestJudge(t *testing.T) {
 			"script DIR/mine.sh is not executable by its user on d1 [script-not-runnable]"},
 		{"a directory", instance("notify_backup DIR"), "script DIR is not executable on d1 " +
 			"[script-not-runnable]"},
-		{"no such user", instance(`notify_stop "DIR/good.sh" nosuchuser`), `user "nosuchuser" does not exist on this host [script-missing]`},
+		{"no such user", instance(`notify_stop "DIR/good.sh" nosuchuser`), `the command's user does not exist on this host [script-missing]`},
 		{"nobody to run scripts as", strings.Replace(instance("notify DIR/good.sh"), "script_user root",
 			"script_user nosuchuser", 1),
 			`scripts without an explicit user cannot be run on d1: ` +
