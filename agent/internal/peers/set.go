@@ -13,6 +13,7 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
 	"quorate/agent/internal/workers"
+	"quorate/agent/push"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/stream"
@@ -88,15 +89,18 @@ func (s *Set) Close() { s.streams.Close() }
 func (s *Set) receive(from cluster.Member, topic string, data []byte) {
 	switch topic {
 	case topicMACs:
-		s.receiveMACs(from, data)
+		storeTopic(s, s.macs, from, topic, data, validMACs)
 	case topicSources:
-		s.receiveSources(from, data)
+		sources, ok := decodeTopic(s, from, topic, data, func(l []netip.Addr) bool { return len(l) <= push.MaxAddresses })
+		if ok {
+			s.SetSources(from.Name, sources)
+		}
 	case topicStances:
-		s.receiveStances(from, data)
+		storeTopic(s, s.stances, from, topic, data, func(map[string]isolation.Stance) bool { return true })
 	case topicRuns:
-		s.receiveGeneration(from, data)
+		storeTopic(s, s.generations, from, topic, data, func(n int64) bool { return n > 0 })
 	case topicAddress:
-		s.receiveAddress(from, data)
+		storeTopic(s, s.next, from, topic, data, func(a string) bool { return identity.CheckAddress(a) == nil })
 	default:
 		if s.hooks.Receive(from, topic, data) {
 			return

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"quorate/agent/identity"
 	"quorate/agent/push"
 	"quorate/api/health"
 	"quorate/cluster"
@@ -96,37 +95,29 @@ func (s *Set) PublishAddress(address string) {
 	s.publishJSON(topicAddress, address, "this director's new address")
 }
 
-func (s *Set) receiveMACs(from cluster.Member, data []byte) {
-	var macs []string
-	err := json.Unmarshal(data, &macs)
-	if err != nil || len(macs) > push.MaxAddresses ||
-		slices.ContainsFunc(macs, func(m string) bool { return len(m) != len("00:00:00:00:00:00") }) {
-		s.self.Log.Warn("ignoring an invalid list of MAC addresses", "member", from.Name, "error", err)
-		return
+// decodeTopic returns the value that a member has published. It logs one that is invalid.
+func decodeTopic[T any](s *Set, from cluster.Member, topic string, data []byte, valid func(T) bool) (v T, ok bool) {
+	err := json.Unmarshal(data, &v)
+	if err != nil || !valid(v) {
+		s.self.Log.Warn("ignoring an invalid report from a member", "member", from.Name, "topic", topic, "error", err)
+		return v, false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.macs[from.Name] = macs
+	return v, true
 }
 
-func (s *Set) receiveStances(from cluster.Member, data []byte) {
-	var stances map[string]isolation.Stance
-	if err := json.Unmarshal(data, &stances); err != nil {
-		s.self.Log.Warn("ignoring an invalid list of priorities", "member", from.Name, "error", err)
-		return
+// storeTopic records the value that a member has published, if it is valid.
+func storeTopic[T any](s *Set, values map[string]T, from cluster.Member, topic string, data []byte, valid func(T) bool) {
+	v, ok := decodeTopic(s, from, topic, data, valid)
+	if ok {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		values[from.Name] = v
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stances[from.Name] = stances
 }
 
-func (s *Set) receiveSources(from cluster.Member, data []byte) {
-	var sources []netip.Addr
-	if err := json.Unmarshal(data, &sources); err != nil || len(sources) > push.MaxAddresses {
-		s.self.Log.Warn("ignoring invalid advert source addresses from a member", "member", from.Name, "error", err)
-		return
-	}
-	s.SetSources(from.Name, sources)
+func validMACs(macs []string) bool {
+	malformed := func(m string) bool { return len(m) != len("00:00:00:00:00:00") }
+	return len(macs) <= push.MaxAddresses && !slices.ContainsFunc(macs, malformed)
 }
 
 // SetSources records a member's advert source addresses.
@@ -136,32 +127,6 @@ func (s *Set) SetSources(name string, sources []netip.Addr) {
 	if len(sources) > 0 { // a worker that is starting reports none
 		s.sources[name] = sources
 	}
-}
-
-func (s *Set) receiveGeneration(from cluster.Member, data []byte) {
-	var n int64
-	if err := json.Unmarshal(data, &n); err != nil || n < 1 {
-		s.self.Log.Warn("ignoring an invalid generation report from a member", "member", from.Name, "error", err)
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.generations[from.Name] = n
-}
-
-func (s *Set) receiveAddress(from cluster.Member, data []byte) {
-	var address string
-	err := json.Unmarshal(data, &address)
-	if err == nil {
-		err = identity.CheckAddress(address)
-	}
-	if err != nil {
-		s.self.Log.Warn("ignoring an invalid address change from a member", "member", from.Name, "error", err)
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.next[from.Name] = address
 }
 
 // nextAddress returns the address that m is changing to, or "".
