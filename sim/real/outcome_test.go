@@ -12,7 +12,7 @@ import (
 func TestUnknownOutcome(t *testing.T) {
 	for e, want := range map[*api.Error]bool{
 		api.Errorf(api.CodeNoQuorum, "reworded").Because(problem.Uncertain):            true,
-		api.Errorf(api.CodeNoQuorum, "the push may or may not have been committed: …"): true, // 25d85773
+		api.Errorf(api.CodeNoQuorum, "the push may or may not have been committed: …"): false,
 		api.Errorf(api.CodeNoQuorum, "nothing was changed"):                            false,
 	} {
 		if got := mayHaveCommitted("a warning\n" + string(cluster.JSON(e)) + "\n"); got != want {
