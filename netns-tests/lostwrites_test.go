@@ -106,6 +106,8 @@ func TestRedisReplaced(t *testing.T) {
 		{"host-paused-in-cluster", "", copied, pauseHost},
 		{"cut-off", "clusterd", copied, cutOffHost},
 		{"database-paused", "clusterd", copied, pauseRedis},
+		{"database-paused-then-slow", "clusterd", copied, thenSlow(pauseRedis)},
+		{"cut-off-then-slow", "clusterd", copied, thenSlow(cutOffHost)},
 		{"database-paused-script-preempts", "clusterd", preempting, pauseRedis},
 		{"database-paused-keepalived", "keepalived", fmt.Sprintf(plainCheckConf, asksRedis), pauseRedis},
 	} {
@@ -153,6 +155,18 @@ func pauseHost(s *pgSite) (end func()) {
 func pauseRedis(s *pgSite) (end func()) {
 	s.sh("d2", "kill -STOP $(cat /run/redis.pid)")
 	return func() { s.sh("d2", "kill -CONT $(cat /run/redis.pid)") }
+}
+
+// thenSlow stalls the new master, as a slow command does, while the former one still calls itself the master.
+func thenSlow(fault func(*pgSite) func()) func(*pgSite) func() {
+	return func(s *pgSite) func() {
+		end := fault(s)
+		return func() {
+			end()
+			time.Sleep(1500 * time.Millisecond)
+			s.sh("d1", "kill -STOP $(cat /run/redis.pid); sleep 2; kill -CONT $(cat /run/redis.pid)")
+		}
+	}
 }
 
 // cutOffHost leaves d2 its carrier.

@@ -31,6 +31,8 @@ type Limits struct {
 	// ResignOften repeats that priority 0 so often that a router which does not preempt takes over as soon as one
 	// that does. A BACKUP with it takes over at a priority 0 although it resigns too.
 	ResignOften bool
+	// IgnoreStop makes a BACKUP ignore priority 0, so it takes over only when the adverts have ended.
+	IgnoreStop bool
 	// YieldAfterStall makes a MASTER that wakes from a stall yield to any successor, which then keeps
 	// the connections that it accepted. Otherwise priorities decide, as in keepalived.
 	YieldAfterStall bool
@@ -105,7 +107,7 @@ func (i *Instance) constrain(c Constrain) {
 	i.setIsolated(c.Limits.Isolated)
 	i.setNoPreempt(c.Limits.NoPreempt)
 	i.setForbid(c.Limits)
-	i.limits.ResignOften = c.Limits.ResignOften
+	i.limits.ResignOften, i.limits.IgnoreStop = c.Limits.ResignOften, c.Limits.IgnoreStop
 	i.setResign(c.Limits.Resign)
 	if c.Directive != nil {
 		c.Directive.apply(i)

@@ -210,6 +210,9 @@ func (i *Instance) goodEnough(priority uint8) bool {
 // else than the owner we hear is the last word of a second owner that lost; it says
 // nothing about ours, and to act on it would make one more transition for nothing.
 func (i *Instance) backupHearsStop(src netip.Addr) {
+	if i.limits.IgnoreStop {
+		return
+	}
 	if i.master.IsValid() && i.master != src {
 		i.push(Note{Kind: NotePriorityZero, Src: src,
 			Detail: fmt.Sprintf("ignored a priority 0 advert because it did not come from the owner (%v)", i.master)})

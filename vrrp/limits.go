@@ -97,6 +97,9 @@ func (i *Instance) setResign(why string) {
 
 // resign sends priority 0, and then pauses half an interval longer than the slowest backup waits.
 func (i *Instance) resign() {
+	if i.limits.ResignOften { // the low priority tells the backups that this router is not leaving
+		i.sendAdvert()
+	}
 	i.say(PriorityStop)
 	i.counters.PriorityZeroSent++
 	i.active.advertAt.set(i.now + i.cfg.AdvertInt*3/2)

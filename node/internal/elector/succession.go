@@ -8,11 +8,12 @@ import (
 )
 
 // A primary that was replaced calls itself the primary until it learns of its successor. Its check passes meanwhile,
-// and all writes that it accepts are lost. Two rules keep the VIP with the successor:
+// and all writes that it accepts are lost. Three rules keep the VIP with the successor:
 //
 //   - A director that is promoted while the owner is silent outranks that owner. A paused or cut-off owner may have no
 //     sign of its absence, but it yields to a higher priority.
 //   - An owner whose check has failed does not preempt when the check passes again, unless it was a replica meanwhile.
+//   - While the owner's check hangs, only a director that is promoted meanwhile takes the VIP.
 
 // replicaAfter is how long a "primary" script must have failed promptly until its host counts as a replica. A
 // shorter failure may be a restart of the database, which a script cannot tell from a demotion.
@@ -42,8 +43,16 @@ func (t *tracker) updateSuccession(e *Elector) {
 // hearPredecessor runs before an advert is handled. An owner that is heard before the takeover is not silent, so the
 // file's priorities apply.
 func (i *instance) hearPredecessor(e *Elector) {
-	if i.succession.Outranks != 0 && i.m.State() != vrrp.Master {
-		i.succession.Outranks = 0
+	s, was := &i.succession, i.succession
+	if i.m.State() == vrrp.Master || i.follows() == "" {
+		return
+	}
+	s.Outranks = 0
+	if i.m.State() == vrrp.Backup && i.rx.priority != vrrp.PriorityStop {
+		s.OwnerWaits = i.rx.priority == 1
+		s.Rival = s.Rival || !s.OwnerWaits
+	}
+	if *s != was {
 		i.evaluate(e)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"quorate/config"
 	"quorate/node/internal/event"
+	"quorate/node/internal/policy"
 	"quorate/vrrp"
 )
 
@@ -42,7 +43,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 		i.endSplitBrain(e, "this director released the VIP")
 	}
 	if t.To == vrrp.Master {
-		i.succession.Deposed = false
+		i.succession = policy.Succession{Outranks: i.succession.Outranks}
 	} else { // another host may now answer for the VIPs
 		e.clearConditions(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPClaimed })
 	}

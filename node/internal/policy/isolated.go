@@ -33,6 +33,8 @@ func (in *Input) isolatedPriority() uint8 {
 	switch i := in.Isolation; {
 	case !i.Is || !in.yieldsOnReturn():
 		return 0
+	case in.Primary && in.Contest.Outranks != 0: // the owner that returns is its predecessor
+		return 0
 	case i.Weakened:
 		return isolation.Weakened
 	case i.Incumbent:

@@ -41,6 +41,7 @@ func Decide(in *Input) Decision {
 	}
 	// Once another host is promoted, writes to the former primary are lost. So the new one takes over even if it is drained.
 	limits.ResignOften = in.Unconfirmed != "" || in.Primary && in.Router.State != vrrp.Master
+	limits.IgnoreStop = in.Primary && in.Contest.sparesOwner()
 	// With automatic fast takeover a successor is likely after a stall, and it has the newer connections.
 	limits.YieldAfterStall = in.Settings.Auto && in.Settings.DeadInterval > 0
 	limits.Isolated, d.WatchLink = in.isolatedPriority(), in.yieldsOnReturn()
@@ -102,7 +103,7 @@ func (in *Input) noPreempt() string {
 	switch answer := fitness.Judge(&in.Contest.Own, in.Contest.owner()); {
 	case in.Director.CrashLoop: // it would lose the VIP again at the next crash
 		return "this director's vrrp worker crashed repeatedly"
-	case in.Contest.Deposed && in.Primary:
+	case in.Primary && (in.Contest.Deposed || in.Contest.sparesOwner()):
 		return "this director was the primary before, and may not know that it was replaced"
 	case in.Isolation.Owner: // its adverts arrive, so plain VRRP would leave it alone
 		return "the owner has lowered its priority only because it reaches no other host"
