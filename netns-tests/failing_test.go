@@ -50,7 +50,7 @@ func TestFailingServersLikeKeepalived(t *testing.T) {
 	s := newFailingSite(t, failingServices(r))
 	s.play("rs2 503", "rs2 works", "rs2 weight 0", "rs1 script", "rs1 works", "rs2 weight 2",
 		"rs2 script", "rs3 vanishes", "rs2 works", "rs1 refuses", "rs3 works", "rs1 works")
-	s.play("rs3 ipvsadm 0", "rs2 503", "rs2 works", "rs3 ipvsadm 3")
+	s.play("rs3 ipvsadm 0", "rs2 503", "rs2 works", "rs3 ipvsadm 3", "rs1 re-added")
 	states := []string{"script", "vanishes", "refuses", "503", "works", "works"}
 	for range testenv.SoakSize(0, 8) {
 		k, how := r.IntN(3), []string{"weight", "ipvsadm"}[r.IntN(2)]
@@ -85,6 +85,12 @@ func (s *failingSite) play(steps ...string) {
 			for director := range s.vips {
 				s.sh(director, fmt.Sprintf(`ipvsadm -Sn | sed -n '/ -r %s:/{s/^-a/-e/; s/-w [0-9]*/-w %s/p}' | ipvsadm -R`,
 					addresses[f[0]], f[2]))
+			}
+		case "re-added":
+			for director := range s.vips {
+				s.sh(director, fmt.Sprintf(`saved=$(ipvsadm -Sn | grep ' -r %s:')
+echo "$saved" | sed -E 's/^-a(.* -r [^ ]*).*/-d\1/' | ipvsadm -R; sleep 1; echo "$saved" | ipvsadm -R || true`,
+					addresses[f[0]]))
 			}
 		default:
 			wait := 4 * time.Second // an interval, and two probes

@@ -259,5 +259,4 @@ func TestHashSchedulers(t *testing.T) {
 	if total, broken := stop(); total < 15 || broken > 0 {
 		t.Errorf("%d of %d connections to the other servers broke", broken, total)
 	}
-	l.sh("d1", `test "$(cat /proc/sys/net/ipv4/vs/expire_nodest_conn)" = 1`)
 }

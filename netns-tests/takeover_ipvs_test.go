@@ -186,7 +186,8 @@ func balancersInOneNamespace(t *testing.T) {
 	defer stop()
 	w.check(w.lab.Host("d1").AddAddress("eth0", vip.String()+"/32"))
 	conf := func(protocol string, weight int) string {
-		return fmt.Sprintf("virtual_server_group ipv4-group {\n %s 53\n}\nvirtual_server group ipv4-group {\n"+
+		return fmt.Sprintf("global_defs {\n lvs_expire_nodest_conn on\n}\n"+
+			"virtual_server_group ipv4-group {\n %s 53\n}\nvirtual_server group ipv4-group {\n"+
 			" lb_algo rr\n lb_kind DR\n protocol %s\n real_server 192.168.2.221 53 {\n weight %d\n }\n}\n",
 			vip, protocol, weight)
 	}
@@ -250,8 +251,9 @@ func TestSysctlsAcrossConversion(t *testing.T) {
 		return
 	}
 	r := newRoad(t, []string{"d1"})
-	r.write("d1.conf", string(readFile(t, r.file("d1")))+"virtual_server 192.168.2.240 81 {\n protocol TCP\n"+
-		" lb_algo rr\n lb_kind DR\n real_server 192.168.2.221 81 {\n }\n}\n")
+	r.write("d1.conf", string(readFile(t, r.file("d1")))+"track_file down {\n file "+r.write("down", "0\n")+"\n}\n"+
+		"virtual_server 192.168.2.240 81 {\n protocol TCP\n lb_algo rr\n lb_kind DR\n real_server 192.168.2.221 81 {\n }\n"+
+		" real_server 192.168.2.222 81 {\n FILE_CHECK {\n track_file down\n weight 0\n }\n }\n}\n")
 	sysctlsAre := func(want string) {
 		t.Helper()
 		r.eventually(10*time.Second, "the sysctls are "+want, func() string {
@@ -259,17 +261,27 @@ func TestSysctlsAcrossConversion(t *testing.T) {
 			return lacks(now, want)
 		})
 	}
+	changeSysctl := func() { // by the failure of a server without connections
+		t.Helper()
+		r.write("down", "0\n")
+		r.eventually(10*time.Second, "the server is in", func() string { return lacks(r.table("d1"), "192.168.2.222") })
+		sysctlsAre("0 0")
+		r.write("down", "1\n")
+		sysctlsAre("1 0")
+	}
 	// Under the name keepalived, clusterd looks for the member in the default directories.
 	private := fmt.Sprintf(`mount -t tmpfs lib /var/lib; ln -s %s /var/lib/quorate; ln -sfn %s /run/quorate; exec "$@"`,
 		r.stateDir("d1"), r.director("d1").RunDir)
 	r.startKeepalived("d1", "unshare", "--mount", "sh", "-ec", private, "sh", r.keepalivedProgram(true))
 	r.owned(10*time.Second, "d1", vip, "d1")
-	sysctlsAre("1 0")
+	changeSysctl()
 	r.convert("d1", "")
 	r.check(r.director("d1").Upgrade(r.ctx))
+	r.write("down", "0\n")
 	r.healthy("d1")
+	changeSysctl()
 	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 0)
-	sysctlsAre("1 0")
+	changeSysctl()
 	r.end("d1", "keepalived", termSignal)
 	sysctlsAre("0 0")
 	if strings.Contains(r.logOf("d1"), "expire_nodest_conn is already on") {

@@ -49,6 +49,7 @@ func TestIPVSInGuest(t *testing.T) {
 
 	const conf = `global_defs {
     lvs_timeouts tcp 600
+    lvs_expire_nodest_conn on
 }
 virtual_server 10.0.0.100 80 {
     lb_algo rr

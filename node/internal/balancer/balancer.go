@@ -67,7 +67,7 @@ func NewServices() *Services {
 	s.pools = pools{out: out, notifier: notifier{out: out}, doubts: doubts{out: out, readTableBy: s.table.ReadBy}}
 	s.checks = checks{out: out, pools: &s.pools, peers: peers{unreadable: map[string]bool{}}}
 	s.sticky.readTableBy = s.table.ReadBy
-	s.expiry.removed = map[connsync.Destination]bool{}
+	s.expiry.removed, s.expiry.expired = map[connsync.Destination]bool{}, map[connsync.Destination]bool{}
 	s.lowered = lowered{out: out, readTableBy: s.table.ReadBy, limits: map[ipvs.Key][]limit{}}
 	s.overrides = overrides{out: out, pools: &s.pools, lowered: &s.lowered, readTableBy: s.table.ReadBy}
 	return s
@@ -189,9 +189,12 @@ func (s *Services) endStall() {
 		return
 	}
 	s.pools.doubts.expire()
+	if s.expiry.resetsUntil <= s.out.now {
+		clear(s.expiry.expired)
+	}
 	s.expiry.decide(len(s.pools.doubts.services) > 0)
 	s.tune()
-	s.expiry.flush(&s.out, s.connSync.enabled())
+	s.expiry.flush(&s.out, s.connSync.enabled(), s.global.LVSTimeoutTCP.V)
 }
 
 // isPlanned reports whether the kernel has been given every change: those of the pools, and those that only
@@ -202,7 +205,7 @@ func (s *Services) isPlanned() bool {
 }
 
 func (s *Services) tune() {
-	s.tuning.update(&s.out, s.global, s.expiry.stalls, s.sticky.move, s.connSync.enabled(), s.routing.balances())
+	s.tuning.update(&s.out, s.global, &s.expiry, s.sticky.move, s.connSync.enabled(), s.routing.balances())
 }
 
 // Ready returns what to do now, in order, and forgets it.
@@ -230,6 +233,7 @@ func (s *Services) Deadline() (next time.Duration, found bool) {
 	consider(s.table.Deadline())
 	awaitsPlan := s.pools.doubts.next <= s.out.now && !s.isPlanned() // see endStall
 	consider(s.pools.doubts.next, len(s.pools.doubts.services) > 0 && !awaitsPlan)
+	consider(s.expiry.resetsUntil, len(s.expiry.expired) > 0 && s.isPlanned())
 	consider(s.nextSurvey())
 	consider(s.routing.machine.Deadline())
 	consider(s.routing.surveyAt, s.routing.stale)

@@ -331,3 +331,22 @@ func TestStallOutlastsPendingRemoval(t *testing.T) {
 		t.Errorf("after the plan: expire_nodest_conn is %v, and expired is %v", h.expires, h.expired[1])
 	}
 }
+
+// With expire_nodest_conn, ipvsadm -d would reset a server's connections. So it is on only while clusterd needs it.
+func TestExpiryIsOnOnlyAfterRemoval(t *testing.T) {
+	h := newDoubtSite(t, "", "192.0.2.1 80 {", "")
+	for _, step := range []struct {
+		reply   reply
+		lasts   time.Duration
+		expires bool
+	}{
+		{accepts, time.Minute, false}, {refuses, time.Minute, false}, {accepts, time.Minute, false},
+		{refuses, doubtLimit + time.Minute, true}, {accepts, time.Minute, false},
+		{refuses, doubtLimit + idleLife - time.Minute, true}, {refuses, 2 * time.Minute, false},
+	} {
+		h.replies[1] = step.reply
+		if h.run(step.lasts); h.expires != step.expires {
+			t.Fatalf("at %v, expire_nodest_conn is %v", h.now, h.expires)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"quorate/config"
 	"quorate/ipvs"
@@ -14,12 +15,24 @@ import (
 
 // expiry decides net.ipv4.vs.expire_nodest_conn, which applies to all services alike. With 0, the kernel drops the
 // packets of a removed real server's connections. With 1, it forgets those connections, so their clients are reset.
+// It is 1 only after a removal by this machine, so a server that is deleted with ipvsadm and added again loses nothing.
 type expiry struct {
 	setting   config.Value[string] // lvs_expire_nodest_conn
 	hostFixed bool                 // see event.TableRead.ExpiryFixed
-	stalls    bool                 // the sysctl is 0
+	stalls    bool                 // a removed server may return
 	// removed are the destinations whose connections the kernel still has, because they stall.
 	removed map[connsync.Destination]bool
+	// expired are those whose connections are reset at their next packet, which can come until resetsUntil.
+	expired     map[connsync.Destination]bool
+	resetsUntil time.Duration
+}
+
+// idleLife is the kernel's default timeout of an established TCP connection.
+const idleLife = 15 * time.Minute
+
+// resets reports whether the sysctl is 1.
+func (e *expiry) resets() bool {
+	return !e.stalls && (!e.followsDoubts() || len(e.removed)+len(e.expired) > 0)
 }
 
 // followsDoubts reports whether the doubts decide. Otherwise the value is fixed.
@@ -38,6 +51,7 @@ func (e *expiry) note(ops []ipvs.Op) {
 			e.removed[d] = true
 		case ipvs.AddDestination:
 			delete(e.removed, d)
+			delete(e.expired, d)
 		default:
 		}
 	}
@@ -82,7 +96,7 @@ func syncedDestination(k ipvs.Key, server netip.AddrPort) connsync.Destination {
 const expiredPerAction = 64
 
 // flush tells connection sync of the removed destinations, once their connections no longer stall.
-func (e *expiry) flush(out *outbox, synced bool) {
+func (e *expiry) flush(out *outbox, synced bool, tcpTimeout time.Duration) {
 	if e.stalls || len(e.removed) == 0 {
 		return
 	}
@@ -91,6 +105,8 @@ func (e *expiry) flush(out *outbox, synced bool) {
 			out.Emit(event.Expired{Destinations: list})
 		}
 	}
+	maps.Copy(e.expired, e.removed)
+	e.resetsUntil = out.now + max(idleLife, tcpTimeout)
 	clear(e.removed)
 }
 

@@ -12,8 +12,8 @@ const (
 	connReuseMode   = "net.ipv4.vs.conn_reuse_mode"
 )
 
-// ServiceSysctls are set while there are services, and no connections stall. They move clients away from removed
-// servers. By default the kernel drops their packets until the connection times out, which for TCP takes 15 minutes.
+// ServiceSysctls are set while the connections of removed servers are reset, which moves their clients away.
+// By default the kernel drops their packets until the connection times out, which for TCP takes 15 minutes.
 func ServiceSysctls() []event.Sysctl {
 	return []event.Sysctl{
 		{Name: expireNoDest, Default: "0", Want: "1",
@@ -67,23 +67,26 @@ type tuning struct {
 	applied     bool
 	timeouts    ipvs.Timeouts
 	stalls      bool // see expiry
+	resets      bool // likewise
 	movesSticky bool // see stickyClients
 	connSync    bool
 	active      bool // there are active-active VIPs
 }
 
-func (t *tuning) update(out *outbox, g *config.Global, stalls, movesSticky, connSync, active bool) {
+func (t *tuning) update(out *outbox, g *config.Global, e *expiry, movesSticky, connSync, active bool) {
 	want := tuning{true, ipvs.Timeouts{TCP: g.LVSTimeoutTCP.V, TCPFin: g.LVSTimeoutTCPFin.V, UDP: g.LVSTimeoutUDP.V},
-		stalls, movesSticky, connSync, active}
+		e.stalls, e.resets(), movesSticky, connSync, active}
 	if *t == want {
 		return
 	}
 	*t = want
 	a := event.TuneIPVS{Timeouts: t.timeouts, Sysctls: ServiceSysctls()}
-	if stalls {
+	// A default is listed too, so the driver undoes the change of a daemon that this one replaces.
+	if t.stalls {
 		a.Sysctls = stallSysctls()
+	} else if !t.resets {
+		a.Sysctls[0] = event.Sysctl{Name: expireNoDest, Default: "0", Want: "0"}
 	}
-	// The default is listed too, so the driver undoes the change of a daemon that this one replaces.
 	templates := event.Sysctl{Name: expireQuiescent, Default: "0", Want: "0"}
 	if movesSticky {
 		templates.Want = "1"
