@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"quorate/cluster"
+	"quorate/config"
 )
 
 // origin is the generation that a file was made from, as the comment says that clusterctl get adds.
@@ -25,6 +27,25 @@ func (o origin) Matches(g cluster.Generation) bool {
 
 // publicHash identifies a generation for users who do not get its hash, with which they could test guessed passwords.
 func publicHash(g cluster.Generation) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(g.ID))) }
+
+// Vault returns g as the source of masked secrets. A local configuration has a time, but no ID.
+func (g Generation) Vault() config.Vault {
+	v := config.Vault{Name: "local", ID: fmt.Sprint(g.ID, g.Time.UnixNano()), Main: g.Main, Files: g.Files}
+	if g.ID != "" {
+		v.Name = strconv.FormatInt(g.Number, 10)
+	}
+	return v
+}
+
+// Vaults fetches the configurations that the masks of files name, and leaves out those that it cannot get.
+func (c *Client) Vaults(ctx context.Context, files config.Files) (stored []config.Vault) {
+	for _, name := range config.TaggedGenerations(files) {
+		if g, err := get[Generation](ctx, c, "/api/v1/generations/"+name); err == nil {
+			stored = append(stored, g.Vault())
+		}
+	}
+	return stored
+}
 
 const originHash = 10
 

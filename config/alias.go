@@ -81,7 +81,7 @@ var ErrTooLarge = source.ErrTooLarge
 const Stars = redact.Stars
 
 // MaskSecrets returns the files with Stars in place of every secret, also in comments and
-// variables. RestoreSecrets puts the secrets back.
+// variables. A push needs the masks of TagSecrets.
 func MaskSecrets(files Files) Files { return redact.Files(files) }
 
 // Secrets returns the words that MaskSecrets hides, and that other texts are unlikely to have by chance.

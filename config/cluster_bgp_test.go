@@ -260,7 +260,8 @@ func TestBGPPasswordIsHidden(t *testing.T) {
 				t.Errorf("%s shows in\n%s", rest, out)
 			}
 		}
-		if !maps.Equal(Unmask(MaskSecrets(src), "k", src), src) {
+		stored := Vault{Name: "1", Main: "k", Files: src}
+		if got, ds := RestoreSecrets("k", TagSecrets(stored), []Vault{stored}, nil); len(ds) > 0 || !maps.Equal(got, src) {
 			t.Errorf("%s is not restored", rest)
 		}
 	}

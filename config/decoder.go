@@ -314,7 +314,7 @@ func (d *decoder) masked(at Pos, kw string) {
 // maskedPart reports Stars in a command or path. It only warns, so that a stored generation still
 // starts; see RejectNew.
 func (d *decoder) maskedPart(at Pos, kw, text string) {
-	if len(redact.Masks(text)) > 0 {
+	if redact.HasMask(text) {
 		d.Warnf(at, CodeMasked, kw, "use the real password; clusterctl get --show-secrets prints it",
 			"%s contains the asterisks of a masked password", kw)
 	}

@@ -128,6 +128,14 @@ func checkShown(t *testing.T, name, text string) {
 	if twice := MaskSecrets(Files{"k": outs["mask"]})["k"]; twice != outs["mask"] {
 		t.Errorf("%s: masked twice it is another text:\n%s\n%s", name, outs["mask"], twice)
 	}
+	vault := Vault{Name: "1", Main: "k", Files: src}
+	outs["tags"] = TagSecrets(vault)["k"]
+	if got, ds := RestoreSecrets("k", Files{"k": outs["tags"]}, []Vault{vault}, nil); len(ds) > 0 || got["k"] != text {
+		t.Errorf("%s: is not restored: %s\n%s", name, ds.Text(nil), got["k"])
+	}
+	if again := TagSecrets(Vault{Name: "2", Files: Files{"k": outs["tags"]}})["k"]; again != outs["tags"] {
+		t.Errorf("%s: tagged twice it is another text:\n%s\n%s", name, outs["tags"], again)
+	}
 	cfg, ds := Parse("k", src, opt)
 	outs["findings"] = ds.Text(src) + fmt.Sprintf("%+v", ds)
 	outs["print"], _ = Print("k", src, opt, PrintOptions{})
@@ -168,7 +176,7 @@ func TestMaskedTextIsRefused(t *testing.T) {
 		"global_defs {\n smtp_auth lb " + Stars + "\n}\n",
 		"cluster {\n webhook json " + Stars + "\n}\n", header("X " + Stars), page("/x?" + Stars),
 		strings.Replace(text, "authentication {\n auth_type PASS\n auth_pass", "auth_hmac {\n key 1", 1)} {
-		_, ds := Parse("k", Files{"k": strings.Replace(text, Stars, Stars+"-1-0a9f", 1)}, Options{})
+		_, ds := Parse("k", Files{"k": strings.Replace(text, Stars, Stars+"-12-1-0a9f3c", 1)}, Options{})
 		if !strings.Contains(ds.Text(nil), "[masked-secret]") {
 			t.Errorf("a tagged mask is accepted:\n%s", text)
 		}

@@ -1,98 +1,128 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
 	"quorate/config/internal/redact"
+	"quorate/config/internal/schema"
 	"quorate/config/internal/syntax"
 )
 
 // CodeMasked is the code of a diagnostic about Stars in place of a secret.
 const CodeMasked = diag.CodeMasked
 
-const realValue = "replace the mask in this line with all of the text that it hides, which an admin can print with " +
-	"clusterctl get --show-secrets"
+// Vault is a generation or a local configuration, as the source of masked secrets.
+type Vault = redact.Vault
 
-// TagMasks returns masked files for editing: masks that RestoreSecrets could not tell apart get a tag, which says nothing
-// about their secrets.
-func TagMasks(files Files) Files {
-	if !HasMasks(files) {
-		return files
-	}
-	return redact.Tag(files)
-}
-
-func isMask(value string) bool { return redact.IsMask(value) }
-
-// HasMasks reports whether any of the files has Stars.
-func HasMasks(files Files) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(files)),
-		func(text string) bool { return len(redact.Masks(text)) > 0 })
-}
-
-// Unmask returns shown with those secrets that the configuration in main and from has in the same places. It serves
-// comparisons; a push needs RestoreSecrets.
-func Unmask(shown Files, main string, from Files) Files {
-	if !HasMasks(shown) {
-		return shown
-	}
-	return redact.Replace(shown, match(shown, main, from), func(m *redact.Mask) string { return m.Secret })
-}
-
-// match compares a single file with the inlined configuration, which is what clusterctl get prints.
-func match(shown Files, main string, from Files) []*redact.Mask {
-	return redact.Match(shown, from, func(files Files) Files {
-		if text, whole := Inline(main, files); whole {
-			return Files{main: text}
+// TagSecrets is MaskSecrets with a tag behind each mask, by which RestoreSecrets finds the value. A tag says nothing about
+// that value. Masks that have a tag keep it.
+func TagSecrets(g Vault) Files {
+	return g.Map(func(tag string, s redact.Secret) string {
+		if s.Text != Stars && redact.Untag(s.Text) == Stars {
+			return s.Text
 		}
-		return files
+		return Stars + "-" + tag
 	})
 }
 
-// RestoreSecrets returns the pushed files with the stored secrets in place of their masks, or else errors. The pusher may
-// not know the secrets, so each must stay masked, and must end up only in statements that the stored files have too.
-func RestoreSecrets(main string, pushed Files, storedMain string, stored Files, directors []string) (Files, Diagnostics) {
-	sink := &diag.Sink{}
-	refuse := func(at Pos, hint, format string, args ...any) {
-		sink.Errorf(at, CodeMasked, "", hint, format, args...)
+func isMask(value string) bool { return strings.Trim(redact.Untag(value), "*") == "" }
+
+// HasMasks reports whether the files have a mask, or a row of asterisks in place of a secret.
+func HasMasks(files Files) (has bool) {
+	if has = len(TaggedGenerations(files)) > 0; !has && slices.ContainsFunc(slices.Collect(maps.Values(files)),
+		func(text string) bool { return strings.Contains(text, "*****") }) {
+		redact.Restore(files, nil, func(string, int, redact.Fault) { has = true })
 	}
-	masks := match(pushed, storedMain, stored)
-	files, exposed := redact.Restore(pushed, masks)
-	for _, m := range masks {
-		at, text := At(m.File, m.Line+1, m.Offset+1), lex.Shorten(redact.Text(m.Statement))
-		switch {
-		case m.Secret == "":
-			refuse(at, "edit a new copy from clusterctl get, and keep this line and its block as they are; or "+realValue,
-				"the mask in `%s` matches no single value that is stored for this place", text)
-		case len(redact.Masks(m.Secret)) > 0:
-			refuse(at, "write the real value; an earlier generation may have it: clusterctl get --show-secrets --gen N",
-				"the stored value for `%s` has a mask itself", text)
-		case slices.Contains(exposed, m):
-			refuse(at, "delete this line, or "+realValue, "the value in `%s` would no longer be masked", text)
-		}
+	return has
+}
+
+// TaggedGenerations returns the Vault.Name of the first few configurations that the masks of files name.
+func TaggedGenerations(files Files) []string {
+	names := map[string]bool{}
+	redact.Replace(files, func(tag string) string { names[tag[:strings.IndexByte(tag, '-')]] = true; return "" })
+	return slices.Sorted(maps.Keys(names))[:min(len(names), 16)]
+}
+
+func secretsOf(stored []Vault) map[string]redact.Secret {
+	secrets := map[string]redact.Secret{}
+	for _, g := range stored {
+		g.Map(func(tag string, s redact.Secret) string { secrets[tag] = s; return "" })
 	}
-	if len(sink.List) > 0 || len(masks) == 0 {
-		return files, sink.Close()
+	return secrets
+}
+
+// Comparable returns two configurations in a form in which masks and tags make no difference. stored has the generations
+// that their tags name, as far as the user can read them.
+func Comparable(a, b Files, stored []Vault) (Files, Files) {
+	secrets := secretsOf(stored)
+	unmask := func(tag string) string { return cmp.Or(secrets[tag].Text, Stars+"-"+tag) }
+	a, b = redact.Replace(a, unmask), redact.Replace(b, unmask)
+	switch inA, inB := HasMasks(a), HasMasks(b); {
+	case inA && !inB:
+		return redact.Fill(a, b), b
+	case inB && !inA:
+		return a, redact.Fill(b, a)
+	case slices.Equal(TaggedGenerations(a), TaggedGenerations(b)): // another tag is another value
+		return a, b
 	}
+	untag := func(string) string { return Stars }
+	return redact.Replace(a, untag), redact.Replace(b, untag)
+}
+
+const (
+	realValue = "write the real text in place of the masks in this line and in its variables; an admin can print it with " +
+		"clusterctl get --show-secrets"
+	getAgain = "fetch the file again with clusterctl get (--local for a local one), and keep each mask's tag; or " + realValue
+)
+
+// faults has the message and the hint for each fault.
+var faults = [...][2]string{
+	redact.Untagged: {"the asterisks in this line have no tag that names a stored value", getAgain},
+	redact.Unknown: {"the mask in this line names a value that this director does not have: its generation or local " +
+		"configuration is gone, or belongs to another cluster", getAgain},
+	redact.Damaged: {"the stored value for this line has a mask itself",
+		"write the real value; an earlier generation may have it: clusterctl get --show-secrets --gen N"},
+	redact.Moved: {"this line would show a masked value, or use it in another way than the stored configuration does",
+		"undo the change to this line, its variables or the host that it is sent to; or " + realValue},
+}
+
+// RestoreSecrets returns the pushed files with the secrets that their masks name, or else errors. The pusher may not know
+// the secrets, so each must stay masked, and must end up only in statements that stored has too.
+func RestoreSecrets(main string, pushed Files, stored []Vault, directors []string) (Files, Diagnostics) {
+	sink, secrets := &diag.Sink{}, secretsOf(stored)
+	refuse := func(at Pos, f redact.Fault) { sink.Errorf(at, CodeMasked, "", faults[f][1], "%s", faults[f][0]) }
+	files := redact.Restore(pushed, secrets, func(file string, line int, f redact.Fault) { refuse(At(file, line, 1), f) })
 	mark := unusedMark(pushed)
 	markWords := marker(mark, stored)
-	markedPush := redact.Replace(pushed, masks, func(m *redact.Mask) string { return markWords(m.Secret) })
-	markedStore := redact.Mark(stored, markWords)
+	markedPush := redact.Replace(pushed, func(tag string) string { return markWords(secrets[tag].Text) })
+	stored = slices.Clone(stored)
+	var texts []string
+	for i, g := range stored {
+		stored[i].Files = g.Map(func(_ string, s redact.Secret) string { return markWords(s.Text) })
+		texts = slices.AppendSeq(texts, maps.Values(stored[i].Files))
+	}
+	noComments := strings.NewReplacer("#", " ", "!", " ", "\n", " ; ")
+	uncomment := func(text string) string { return " " + redact.Essence(noComments.Replace(text)) + " " }
+	written := sync.OnceValue(func() string { return uncomment(strings.Join(texts, "\n")) })
 	directors = append(slices.Clone(directors), "")
-	for i := 0; i < min(len(directors), maxReaders); i++ {
+	for i := 0; i < min(len(directors), maxReaders) && len(sink.List) == 0; i++ {
 		opt := Options{ConfigID: directors[i]}
-		known, _ := secretUses(storedMain, markedStore, opt, mark)
 		uses, named := secretUses(main, markedPush, opt, mark)
-		for _, use := range slices.Sorted(maps.Keys(uses)) {
-			if _, same := known[use]; !same {
-				refuse(uses[use], "undo the change to this line, its variables or the host that it is sent to, or "+realValue,
-					"this line would use a masked value in another way than the stored configuration does")
+		for _, g := range stored {
+			known, _ := secretUses(g.Main, g.Files, opt, mark)
+			maps.DeleteFunc(uses, func(u use, _ Pos) bool { _, same := known[u]; return same })
+		}
+		for u, at := range uses {
+			if u.place != "" || !strings.Contains(written(), uncomment(u.text)) { // it may have been commented out
+				refuse(at, redact.Moved)
 			}
 		}
 		for _, name := range named {
@@ -117,11 +147,11 @@ func unusedMark(files Files) string {
 
 // marker returns a function that puts mark before each word of a secret. The name of a variable that stored defines gets
 // none: its value has its own marks, unless the pusher has replaced it.
-func marker(mark string, stored Files) func(secret string) string {
+func marker(mark string, stored []Vault) func(secret string) string {
 	isVariable := map[string]bool{}
 	definition, word := regexp.MustCompile(`\$(\w+)=`), regexp.MustCompile(`(\$\{\w+\}|[^\s,{}"#!])+`)
-	for _, text := range stored {
-		for _, m := range definition.FindAllStringSubmatch(text, -1) {
+	for _, g := range stored {
+		for _, m := range definition.FindAllStringSubmatch(strings.Join(slices.Collect(maps.Values(g.Files)), "\n"), -1) {
 			isVariable["$"+m[1]], isVariable["${"+m[1]+"}"] = true, true
 		}
 	}
@@ -135,19 +165,28 @@ func marker(mark string, stored Files) func(secret string) string {
 	}
 }
 
-// secretUses describes each statement, condition and parser message in which a director finds mark. named are the
-// directors in the conditions.
-func secretUses(main string, files Files, opt Options, mark string) (uses map[string]Pos, named []string) {
-	uses = map[string]Pos{}
+// use is a statement, condition or parser message with a secret. place is "" if the text alone says who gets the secret.
+type use struct{ place, text string }
+
+// secretUses returns the uses in which a director finds mark. named are the directors in the conditions.
+func secretUses(main string, files Files, opt Options, mark string) (uses map[use]Pos, named []string) {
+	uses = map[use]Pos{}
 	add := func(place, text string, at Pos) {
 		if strings.Contains(text, mark) {
-			uses[place+text] = at
+			uses[use{place, redact.Essence(text)}] = at
 		}
 	}
 	var walk func(place string, s *syntax.Stmt)
 	walk = func(place string, s *syntax.Stmt) {
-		add(place, s.Text(), s.Pos)
-		place += s.Text() + "\n"
+		text := s.Text()
+		kw := lex.FirstWord(text)
+		if s.Def != nil && s.Def.Name == kw && (kw == "webhook" || kw == "auth_pass" || slices.Contains(schema.CommandKeywords(), kw)) {
+			place = ""
+		}
+		if add(place, text, s.Pos); lex.HasField("vrrp_instance vrrp_script virtual_server", kw) {
+			text = kw // these can be renamed
+		}
+		place += text + "\n"
 		for _, c := range s.Children { // the host that gets a block's password is a part of the place
 			if len(c.Words) > 0 && lex.HasField("connect_ip smtp_server", c.Keyword()) {
 				place += c.Text() + "\n"
@@ -158,7 +197,7 @@ func secretUses(main string, files Files, opt Options, mark string) (uses map[st
 		}
 	}
 	in := input(main, files, opt)
-	for _, id := range syntax.Parse(in, syntax.Options{}, func(s *syntax.Stmt) { walk("", s) }).ConfigIDs {
+	for _, id := range syntax.Parse(in, syntax.Options{}, func(s *syntax.Stmt) { walk("\n", s) }).ConfigIDs {
 		add("@", id.Text, id.Pos)
 		named = append(named, id.Text)
 	}

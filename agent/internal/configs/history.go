@@ -150,7 +150,7 @@ func (k *history) previous() int64 {
 func (s *Service) HandleGeneration(r *http.Request) (any, error) {
 	g, err := s.generation(r.Context(), r.PathValue("n"))
 	if err == nil && !httpreq.Role(r).May(api.Admin) {
-		g.Files, g.Hash = api.WithoutOrigin(config.MaskSecrets(g.Files)), ""
+		g.Files, g.Hash = api.WithoutOrigin(config.TagSecrets(g.Vault())), ""
 	}
 	return g, err
 }

@@ -32,12 +32,8 @@ func (s *Service) HandlePushLocal(r *http.Request, q api.LocalPushRequest) (any,
 	}
 	q.Files, q.Author = config.Files(q.Files).Decoded(), s.Auth.Author(r, q.Author)
 	if config.HasMasks(q.Files) {
-		running := "active"
-		if _, err := s.localConfig(); err == nil {
-			running = "local"
-		}
 		var err error
-		if q.Files, _, err = s.restoreSecrets(r.Context(), running, q.Main, q.Files); err != nil {
+		if q.Files, err = s.restoreSecrets(r.Context(), q.Main, q.Files); err != nil {
 			return nil, err
 		}
 	}

@@ -7,22 +7,25 @@ import (
 	"quorate/config"
 )
 
-// restoreSecrets returns pushed files with the secrets of a stored configuration in place of their masks, and that
-// configuration's number. generation is "active" or "local".
-func (s *Service) restoreSecrets(ctx context.Context, generation, main string, files config.Files) (config.Files, int64, error) {
-	stored, err := s.generation(ctx, generation)
-	if err != nil && api.AsError(err).Code != api.CodeNotFound {
-		return nil, 0, err
+// restoreSecrets returns pushed files with the stored secrets in place of their masks.
+func (s *Service) restoreSecrets(ctx context.Context, main string, files config.Files) (config.Files, error) {
+	var stored []config.Vault
+	for _, name := range config.TaggedGenerations(files) {
+		if g, err := s.generation(ctx, name); err == nil {
+			stored = append(stored, g.Vault())
+		} else if api.AsError(err).Code != api.CodeNotFound {
+			return nil, err
+		}
 	}
 	var names []string
 	for _, m := range s.Self.Members() {
 		names = append(names, m.Name)
 	}
-	files, found := config.RestoreSecrets(main, files, stored.Main, stored.Files, names)
+	files, found := config.RestoreSecrets(main, files, stored, names)
 	if found.HasErrors() {
-		return nil, 0, refusal(found)
+		return nil, refusal(found)
 	}
-	return files, stored.Number, nil
+	return files, nil
 }
 
 func refusal(found config.Diagnostics) error {

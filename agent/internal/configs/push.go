@@ -73,11 +73,9 @@ func (s *Service) HandlePush(r *http.Request, q api.PushRequest) (any, error) {
 	q.Author = s.Auth.Author(r, q.Author)
 	httpreq.Describe(r, "push %s", strings.TrimSpace(q.Path+" "+q.Message))
 	if q.Again == 0 && config.HasMasks(q.Files) { // a rollback keeps what was accepted before
-		var base int64
-		if q.Files, base, err = s.restoreSecrets(r.Context(), "active", q.Main, q.Files); err != nil {
+		if q.Files, err = s.restoreSecrets(r.Context(), q.Main, q.Files); err != nil {
 			return nil, err
 		}
-		q.Base = cmp.Or(q.Base, &base) // a push in between may have changed a secret
 		q.Known = cluster.Generation{}
 	}
 	run, err := s.Pushes.BeginWith(r.Context(), q, s.Self.Gens.Cache)

@@ -84,7 +84,7 @@ func (l *lineMasker) command(from int) int {
 func (l *lineMasker) hideArguments(from, to int) {
 	from = to - len(strings.TrimLeft(l.text[from:to], lex.Blanks))
 	if words := strings.TrimRight(l.text[from:to], lex.Blanks); words != "" {
-		l.out = append(l.out, Span{From: from, To: from + len(words), arguments: true})
+		l.out = append(l.out, Span{From: from, To: from + len(words), start: l.start, arguments: true})
 	}
 }
 

@@ -26,6 +26,7 @@ type Masker struct {
 // Span is a byte range of a line.
 type Span struct {
 	From, To  int
+	start     int  // of the keyword or definition that makes it a secret
 	arguments bool // of a command, or other text whose ordinary words are no secrets
 	unused    bool // see Masker
 }
@@ -40,7 +41,7 @@ func (m *Masker) Line(text string) []Span {
 	}
 	m.unused = false
 	for i := 0; i < len(l.text); {
-		if !l.known && isQuotedCommand(l.text[i:]) { // in a comment, in a variable, or after an unknown keyword
+		if l.start = i; !l.known && isQuotedCommand(l.text[i:]) { // in a comment, in a variable, or after an unknown keyword
 			i = l.command(i)
 			continue
 		}
@@ -60,6 +61,7 @@ func (m *Masker) Line(text string) []Span {
 	m.continued = (l.inVariable || l.unclosed) && continues(text)
 	if (len(l.out) > 0 || l.secretList) && len(l.lists) > 0 {
 		for _, s := range l.lists {
+			l.start = s.From
 			l.hide(s.From, s.To)
 		}
 		slices.SortFunc(l.out, func(a, b Span) int { return a.From - b.From })
@@ -71,6 +73,7 @@ func (m *Masker) Line(text string) []Span {
 type lineMasker struct {
 	*Masker
 	text       string
+	start      int    // of the word being read
 	comment    bool   // after # or !
 	atStart    bool   // a statement may start here
 	block      bool   // the statement opens a block of secrets, if a { follows
@@ -264,7 +267,7 @@ func (l *lineMasker) hide(from, to int) {
 		to--
 	}
 	if from < to {
-		l.out = append(l.out, Span{From: from, To: to, arguments: l.unused, unused: l.unused})
+		l.out = append(l.out, Span{From: from, To: to, start: l.start, arguments: l.unused, unused: l.unused})
 	}
 }
 

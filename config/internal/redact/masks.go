@@ -2,10 +2,8 @@ package redact
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
-	"hash/crc32"
-	"maps"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,118 +13,158 @@ import (
 	"quorate/config/internal/source"
 )
 
-// Mask is an occurrence of Stars in a file.
-type Mask struct {
-	File         string
-	Line, Offset int    // both from 0
-	Statement    string // its text, with the mask
+// tagged matches a mask with a tag: the generation, the secret's number in it, and a checksum of where that is.
+var tagged = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\*+-(local|[1-9]\d{0,17})-\d+-[0-9a-f]{6}`) })
 
-	// Secret is the text that the mask stands for, or "" if that is unknown.
-	Secret string
-
-	length int    // with the tag, if one is written
-	place  string // the statement and the blocks around it
-	piece  int    // the position of the statement among those of all files
-
-	decorates bool // the asterisks are in a comment, and do not look like a secret
-
-	// tag tells apart the masks of one place. It has the mask's number among them, and a checksum of the masked text
-	// from the first to the last. So it says nothing about a secret, and matches no longer once the numbers have changed.
-	tag string
+// Replace returns files with the result of with in place of each tagged mask.
+func Replace(files source.Files, with func(tag string) string) source.Files {
+	out := make(source.Files, len(files))
+	for name, text := range files {
+		out[name] = tagged().ReplaceAllStringFunc(text, func(mask string) string { return with(tagOf(mask)) })
+	}
+	return out
 }
 
-// asterisks matches a mask with its tag, and also longer rows of asterisks, which are no masks.
-var asterisks = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\*{8}(\**)(-\d+-[0-9a-f]{4})?`) })
+func tagOf(mask string) string { return strings.TrimLeft(mask, "*-") }
 
-// Masks returns the masks in text.
-func Masks(text string) (masks []Span) {
-	for _, at := range asterisks().FindAllStringSubmatchIndex(text, -1) {
-		if at[2] == at[3] {
-			masks = append(masks, Span{From: at[0], To: at[1]})
+// Untag returns text without the tags of its masks.
+func Untag(text string) string { return tagged().ReplaceAllString(text, Stars) }
+
+// HasMask reports whether text has Stars that are not part of a longer row of asterisks.
+func HasMask(text string) bool {
+	return strings.Contains(text, Stars) &&
+		slices.Contains(strings.FieldsFunc(Untag(text), func(r rune) bool { return r != '*' }), Stars)
+}
+
+// Vault is a stored configuration, whose secrets tags can name.
+type Vault struct {
+	Name  string // the generation's number, or "local"
+	ID    string // differs between configurations with the same name, and says nothing about their content
+	Main  string
+	Files source.Files
+}
+
+// Secret is a hidden part of a line.
+type Secret struct {
+	Text string
+	lead string // see line.lead
+}
+
+// Map returns the files with the result of with in place of each secret.
+func (g Vault) Map(with func(tag string, s Secret) string) source.Files {
+	count := 0
+	return mapLines(g.Files, func(l line) string {
+		return replace(l.text, l.spans, func(s Span) string {
+			count++
+			sum := sha256.Sum256(fmt.Appendln(nil, g.ID, l.file, l.n, count))
+			return with(fmt.Sprintf("%s-%d-%x", g.Name, count, sum[:3]), Secret{l.text[s.From:s.To], l.lead(s, s.From)})
+		})
+	})
+}
+
+// lead returns what says how the secret at an offset in s is used: its keyword and program. The name of a variable
+// does not count.
+func (l line) lead(s Span, offset int) string {
+	text := l.text[min(s.start, offset):offset]
+	if _, value, defines := strings.Cut(text, "="); defines && text[0] == '$' {
+		text = value
+	}
+	return Essence(text)
+}
+
+// Essence returns a statement without what has no bearing on its secrets: the layout, and a webhook's severity.
+func Essence(text string) string {
+	return strings.Join(strings.Fields(severity().ReplaceAllString(text, " ")), " ")
+}
+
+// keeps reports whether a secret at an offset is hidden, has its old lead, and has nothing appended but a comment.
+func (l line) keeps(secret Secret, offset int) bool {
+	end := offset + len(secret.Text)
+	return slices.ContainsFunc(l.spans, func(s Span) bool {
+		return s.From <= offset && end <= s.To && l.lead(s, offset) == secret.lead &&
+			(end == s.To || s.unused || !s.arguments && strings.TrimSpace(l.text[end:end+lex.CommentStart(l.text[end:s.To])]) == "")
+	})
+}
+
+// hasMask reports whether the line has a mask, or a secret that looks like a mistyped one. Other asterisks in a comment
+// are decoration.
+func (l line) hasMask() bool {
+	return HasMask(l.text[:lex.CommentStart(l.text)]) || slices.ContainsFunc(l.spans, func(s Span) bool {
+		value := strings.Trim(l.text[s.From:s.To], `"'`)
+		return HasMask(value) || strings.HasPrefix(value, "*****") && strings.Trim(value, "*-0123456789abcdef") == ""
+	})
+}
+
+// Fault is the reason why a line cannot be stored.
+type Fault int
+
+// The faults, by precedence.
+const (
+	Untagged Fault = iota + 1 // a mask names no secret
+	Moved                     // a secret has another keyword or program, or would be shown
+	Damaged                   // the stored secret is a mask itself
+	Unknown                   // no secret has the tag
+)
+
+// Restore returns pushed with secrets in place of their masks, and reports the lines, from 1, that must not be stored.
+func Restore(pushed source.Files, secrets map[string]Secret, report func(file string, line int, f Fault)) source.Files {
+	out := Replace(pushed, func(tag string) string { return cmp.Or(secrets[tag].Text, Stars) })
+	var masked []string
+	return mapLines(out, func(l line) string {
+		if l.n == 0 {
+			masked = slices.Collect(strings.Lines(pushed[l.file]))
 		}
-	}
-	return masks
-}
-
-// IsMask reports whether a value consists only of asterisks, apart from a tag.
-func IsMask(value string) bool { return strings.Trim(withoutTags(value), "*") == "" }
-
-func withoutTags(text string) string { return asterisks().ReplaceAllString(text, Stars+"$1") }
-
-// Tag returns masked files with a tag behind each mask that shares its place with another.
-func Tag(files source.Files) source.Files {
-	masks := slices.DeleteFunc(findMasks(files, len(files) > 1), func(m *Mask) bool { return m.decorates })
-	return Replace(files, masks, func(m *Mask) string { return Stars + m.tag })
-}
-
-// nesting follows the blocks of a file.
-type nesting struct {
-	top, path string // path has a line for the first statement of each open block
-	previous  string // the statement before a brace that has a line of its own
-}
-
-// read takes the next piece of lex.SplitBraces.
-func (n *nesting) read(piece string) {
-	header, opens := strings.CutSuffix(piece, "{")
-	header = cmp.Or(strings.TrimSpace(header), n.previous)
-	if lex.HasField("vrrp_instance vrrp_script virtual_server", lex.FirstWord(lex.SkipConditions(header))) {
-		n.path = "" // lines with conditions may have opened more blocks than they closed
-	}
-	if opens {
-		n.path += "\n" + header
-	} else if piece == "}" {
-		n.path = n.path[:max(0, strings.LastIndexByte(n.path, '\n'))]
-	}
-	n.previous = header
-}
-
-// findMasks returns the masks of files, in order. One that has no written tag gets the one that Tag would write. byFile
-// tells the blocks of different files apart.
-func findMasks(files source.Files, byFile bool) (masks []*Mask) {
-	var pieces []string
-	places := map[string][]*Mask{}
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		var code, all nesting // all also follows the blocks that are commented out
-		if byFile {
-			code.top, all.top = path.Base(name), path.Base(name)
+		fault, shift := Fault(0), 0
+		if l.hasMask() {
+			fault = Untagged
 		}
-		for n, line := range slices.Collect(strings.Lines(files[name])) {
-			found, cut := Masks(line), lex.CommentStart(line)
-			read := func(text, comment string) {
-				for _, piece := range lex.SplitBraces(strings.Join(strings.Fields(withoutTags(text)), " ")) {
-					for k := range Masks(piece) {
-						at := found[0]
-						found = found[1:]
-						m := &Mask{File: name, Line: n, Offset: at.From, Statement: piece, length: at.To - at.From,
-							place: fmt.Sprintln(all.top, all.path, piece, k), piece: len(pieces),
-							tag: line[at.From+len(Stars) : at.To]}
-						m.decorates = comment != "" && !isHidden(new(Masker).Line(line), at.From, len(Stars))
-						masks, places[m.place] = append(masks, m), append(places[m.place], m)
-					}
-					pieces = append(pieces, comment+piece)
-					all.read(piece)
-					if comment == "" {
-						code = all
-					}
-				}
+		for _, at := range tagged().FindAllStringIndex(masked[l.n], -1) {
+			switch s, known := secrets[tagOf(masked[l.n][at[0]:at[1]])]; {
+			case !known || fault == Unknown:
+				fault = Unknown
+			case line{text: s.Text, spans: []Span{{To: len(s.Text)}}}.hasMask():
+				fault = Damaged
+			case !l.keeps(s, at[0]+shift):
+				fault = max(fault, Moved)
+			default:
+				shift += len(s.Text) - (at[1] - at[0])
 			}
-			if strings.TrimSpace(line[:cut]) != "" {
-				all = code
-			}
-			read(line[:cut], "")
-			comment := strings.TrimLeft(line[cut:], "#!")
-			inner := lex.CommentStart(comment)
-			read(comment[:inner], "#")
-			read(comment[inner:], "#")
 		}
-	}
-	for _, twins := range places {
-		if len(twins) > 1 {
-			sum := crc32.ChecksumIEEE([]byte(strings.Join(pieces[twins[0].piece:twins[len(twins)-1].piece+1], "\n")))
-			for i, m := range twins {
-				m.tag = cmp.Or(m.tag, fmt.Sprintf("-%d-%04x", i+1, uint16(sum)))
-			}
+		if fault != 0 {
+			report(l.file, l.n+1, fault)
 		}
+		return l.text
+	})
+}
+
+// Fill returns masked with the lines of from in place of those that look the same when masked, in the same block. That
+// is a guess, which is good enough only for a comparison.
+func Fill(masked, from source.Files) source.Files {
+	var top, server string
+	place := func(shown string) string {
+		if shown = strings.Join(strings.Fields(shown), " "); strings.HasPrefix(shown, "real_server") {
+			server = shown
+		} else if lex.HasField("global_defs cluster vrrp_instance vrrp_script virtual_server", lex.FirstWord(shown)) {
+			top, server = shown, ""
+		}
+		if strings.HasPrefix(lex.SkipConditions(shown), "$") {
+			return shown
+		}
+		return top + server + shown
 	}
-	return masks
+	lines := map[string][]string{}
+	mapLines(from, func(l line) string {
+		if key := place(Hide(l.text, l.spans)); len(l.spans) > 0 {
+			lines[key] = append(lines[key], strings.TrimSuffix(l.text, "\n")+"\n")
+		}
+		return ""
+	})
+	top, server = "", ""
+	return mapLines(masked, func(l line) string {
+		text := Untag(l.text)
+		if key := place(text); len(lines[key]) > 0 {
+			text, lines[key] = lines[key][0], lines[key][1:]
+		}
+		return text
+	})
 }

@@ -1,6 +1,7 @@
 package redact
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -14,9 +15,28 @@ import (
 // the arguments of commands, both also in comments, and the value of every variable, unless it is used, and only in
 // readable places.
 func Files(files source.Files) source.Files {
+	return Replace(mapLines(files, func(l line) string { return Hide(l.text, l.spans) }), func(string) string { return Stars })
+}
+
+// line is a line of a file, with its secrets.
+type line struct {
+	file, text string
+	n          int // from 0
+	spans      []Span
+}
+
+// mapLines passes the lines of files through with, in a fixed order.
+func mapLines(files source.Files, with func(line) string) source.Files {
 	out, vars := make(source.Files, len(files)), variablesOf(files)
-	for name, text := range files {
-		out[name] = maskText(text, vars)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		var b strings.Builder
+		b.Grow(len(files[name]))
+		s, n := NewScanner(Masker{vars: vars}), 0
+		for text := range strings.Lines(files[name]) {
+			b.WriteString(with(line{name, text, n, s.Line(text)}))
+			n++
+		}
+		out[name] = b.String()
 	}
 	return out
 }
@@ -94,19 +114,8 @@ func variablesOf(files source.Files) variables {
 	return vars
 }
 
-// Text hides the secrets in a fragment of a file, without following variables.
-func Text(text string) string { return maskText(text, variables{}) }
-
-// maskText hides the secrets of a text, line by line.
-func maskText(text string, vars variables) string {
-	var b strings.Builder
-	b.Grow(len(text))
-	s := NewScanner(Masker{vars: vars})
-	for line := range strings.Lines(text) {
-		b.WriteString(Hide(line, s.Line(line)))
-	}
-	return b.String()
-}
+// Text hides the secrets in a line, without following variables.
+func Text(text string) string { return Hide(text, new(Masker).Line(text)) }
 
 // usedVariables adds the names of the variables that text uses. A definition is no use.
 func usedVariables(text string, names map[string]bool) {
@@ -126,6 +135,10 @@ const Stars = "********"
 
 // Hide replaces each span of text with Stars.
 func Hide(text string, secrets []Span) string {
+	return replace(text, secrets, func(Span) string { return Stars })
+}
+
+func replace(text string, secrets []Span, with func(Span) string) string {
 	if len(secrets) == 0 {
 		return text
 	}
@@ -133,7 +146,7 @@ func Hide(text string, secrets []Span) string {
 	at := 0
 	for _, s := range secrets {
 		if s.From >= at {
-			b.WriteString(text[at:s.From] + Stars)
+			b.WriteString(text[at:s.From] + with(s))
 			at = s.To
 		}
 	}

@@ -2,6 +2,7 @@ package configcmd
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/input"
+	"quorate/cmd/clusterctl/lint"
 	"quorate/config"
 	"quorate/config/diff"
 	"quorate/internal/base/textdiff"
@@ -64,6 +66,7 @@ ones, and 2 or more for errors. Comments and layout are ignored. Without --node,
 			if err := refuseTooLarge(old, now, node, exitCode); err != nil {
 				return err
 			}
+			old, now = withoutMasks(ctx, c, old, now, node)
 			old = old.SharingChecks()
 			now = now.Beside(old)
 			if exitCode {
@@ -147,23 +150,43 @@ func warnSkippedIncludes(c *cli.Session, f input.Config, ds config.Diagnostics, 
 	return len(skipped) > 0
 }
 
-// unmasked returns old and now, each with the other's secrets in place of its masks: only an admin gets a generation's
-// own, and a file from clusterctl get may have masks too.
-func unmasked(old, now input.Config, director string) [2]input.Config {
-	g, stored := old.Source.(config.Files)
-	if !stored {
-		return [2]input.Config{old, now}
+// withoutMasks returns old and now as config.Comparable makes them: only an admin gets a generation's secrets, and a file
+// from clusterctl get may have masks too.
+func withoutMasks(ctx context.Context, c *cli.Session, old, now input.Config, node string) (_, _ input.Config) {
+	was, is := filesOf(old, node), filesOf(now, node)
+	if !config.HasMasks(was) && !config.HasMasks(is) {
+		return old, now
 	}
-	read := &config.Recorder{Source: now.Source}
-	config.Parse(now.Main, read, config.Options{ConfigID: director, Outline: true})
-	files := config.Unmask(read.Files, old.Main, g)
-	if config.HasMasks(read.Files) {
-		now = input.New(now.Name, now.Main, files).Beside(old)
+	var stored []config.Vault
+	if old.Stored() && !now.Stored() {
+		ctx, cl, done := c.Client(ctx, cli.DefaultTimeout)
+		defer done()
+		stored = cl.Vaults(ctx, is)
 	}
-	if config.HasMasks(g) {
-		old = input.New(old.Name, old.Main, config.Unmask(g, now.Main, files)).Beside(now)
+	with := func(f input.Config, files config.Files) input.Config {
+		if f.Stored() {
+			return input.New(f.Name, f.Main, files)
+		}
+		return input.New(f.Name, f.Main, lint.Overlay{Files: files, Source: f.Source})
 	}
-	return [2]input.Config{old, now}
+	was, is = config.Comparable(was, is, stored)
+	return with(old, was), with(now, is)
+}
+
+// filesOf returns the files that node and the directors named in f read.
+func filesOf(f input.Config, node string) config.Files {
+	if files, stored := f.Source.(config.Files); stored {
+		return files
+	}
+	read := &config.Recorder{Source: f.Source}
+	if text, _ := read.ReadFile(f.Main); !bytes.Contains(text, []byte("include")) {
+		return read.Files // without parsing a large file
+	}
+	_, _, names := config.LintTree(f.Main, read, config.Options{ConfigID: node, Outline: true})
+	for _, name := range names {
+		config.Parse(f.Main, read, config.Options{ConfigID: name, Outline: true})
+	}
+	return read.Files
 }
 
 // shown selects the parts of diff's text output.
@@ -186,7 +209,7 @@ func (p *comparison) compareSettings(c *cli.Session, withOthers bool) error {
 		if err := f.Complete(c, p.director); err != nil {
 			return err
 		}
-		p.found[i], p.faulty[i] = findings(f, p.director), countsErrors(f, p.director)
+		p.found[i], p.faulty[i] = findings(f, p.files[0], p.director), countsErrors(f, p.files[0], p.director)
 	}
 	old, now := p.files[0], p.files[1]
 	p.changes = changesBetween(old.Read(p.director).Config, now.Read(p.director).Config)
@@ -236,7 +259,7 @@ func (p *comparison) refuseFaulty(c *cli.Session) error {
 }
 
 func showDiff(c *cli.Session, old, now input.Config, director string, show shown) error {
-	p := &comparison{files: unmasked(old, now, director), director: director}
+	p := &comparison{files: [2]input.Config{old, now}, director: director}
 	if err := p.compareSettings(c, c.Output == "table" && !show.textOnly); err != nil {
 		return err
 	}

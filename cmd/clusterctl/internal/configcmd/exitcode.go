@@ -42,7 +42,7 @@ func diffWithExitCode(ctx context.Context, c *cli.Session, old, now input.Config
 	}
 	for _, name := range directors {
 		for _, f := range []input.Config{was, is} {
-			if err := checkOperand(c, f, name); err != nil {
+			if err := checkOperand(c, f, was, name); err != nil {
 				return err
 			}
 		}
@@ -60,7 +60,7 @@ func diffWithExitCode(ctx context.Context, c *cli.Session, old, now input.Config
 	if unnamed != nil { // a pipeline's host: show a director that the files name
 		affected = cmp.Or(append(changedFor(old, now, as, nil), affected)...)
 	}
-	if found := findings(is, affected); affected != otherDirectors && found.HasErrors() {
+	if found := findings(is, was, affected); affected != otherDirectors && found.HasErrors() {
 		return input.Invalid(c, found, now.Source, "")
 	}
 	if (affected != as || unnamed != nil) && c.Output == "table" {
@@ -87,26 +87,33 @@ func allDirectors(ctx context.Context, c *cli.Session, old, now input.Config, as
 	return names
 }
 
-// findings returns a director's diagnostics, without those about masked passwords.
-func findings(f input.Config, director string) config.Diagnostics {
-	return slices.DeleteFunc(f.Read(director).Diagnostics(),
-		func(d config.Diagnostic) bool { return d.Code == config.CodeMasked })
+// findings returns a director's diagnostics, without those that masks cause. If old is a masked generation, these
+// include all of its errors, such as that a masked variable is no address.
+func findings(f, old input.Config, director string) config.Diagnostics {
+	files, _ := old.Source.(config.Files)
+	masked := config.HasMasks(files)
+	return slices.DeleteFunc(f.Read(director).Diagnostics(), func(d config.Diagnostic) bool {
+		return d.Code == config.CodeMasked || masked && d.Severity == config.Error &&
+			slices.ContainsFunc(old.Read(director).Diagnostics(), func(o config.Diagnostic) bool {
+				return o.Code == d.Code && o.Message == d.Message
+			})
+	})
 }
 
 // countsErrors reports whether a local file has errors for a director that it is written for. Other
 // directors lack the settings in its @NAME lines, so their errors say nothing about the file.
-func countsErrors(f input.Config, director string) bool {
+func countsErrors(f, old input.Config, director string) bool {
 	names := f.Read(director).Names
-	return !f.Stored() && (len(names) == 0 || slices.Contains(names, director)) && findings(f, director).HasErrors()
+	return !f.Stored() && (len(names) == 0 || slices.Contains(names, director)) && findings(f, old, director).HasErrors()
 }
 
 // checkOperand refuses a file that has errors for a director, or an include that cannot be read.
-func checkOperand(c *cli.Session, f input.Config, director string) error {
+func checkOperand(c *cli.Session, f, old input.Config, director string) error {
 	if err := f.Complete(c, director); err != nil {
 		return err
 	}
-	found := findings(f, director)
-	if countsErrors(f, director) {
+	found := findings(f, old, director)
+	if countsErrors(f, old, director) {
 		return input.Invalid(c, found, f.Source, "")
 	}
 	for _, d := range skippedIncludes(f, found) {
@@ -122,7 +129,7 @@ func checkOperand(c *cli.Session, f input.Config, director string) error {
 func refuseMissingIncludes(c *cli.Session, old, now input.Config, directors []string) error {
 	for _, name := range directors {
 		for _, f := range []input.Config{old, now} {
-			missing := skippedIncludes(f, withoutNotes(findings(f, name)))
+			missing := skippedIncludes(f, withoutNotes(findings(f, old, name)))
 			if len(missing) > 0 && !old.Stored() {
 				return cannotCompare(missing[0])
 			}
@@ -144,9 +151,8 @@ func cannotCompare(include config.Diagnostic) error {
 func firstAffected(old, now input.Config, directors []string) string {
 	for _, name := range directors {
 		opt, po := config.Options{ConfigID: name}, config.PrintOptions{ShowSecrets: true}
-		both := unmasked(old, now, name)
-		was, _ := config.Print(old.Main, both[0].Source, opt, po)
-		is, _ := config.Print(now.Main, both[1].Source, opt, po)
+		was, _ := config.Print(old.Main, old.Source, opt, po)
+		is, _ := config.Print(now.Main, now.Source, opt, po)
 		if was != is {
 			return name
 		}

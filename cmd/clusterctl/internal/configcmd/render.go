@@ -254,7 +254,7 @@ an edited copy.
 
 Passwords, keys, the arguments of commands, the queries of paths and unused
 variables are masked. You can edit and push the masked text: push puts the
-stored values back. Keep the tag that follows the masks of similar lines. Root
+stored values back. Keep the tag after each mask: it names the value. Root
 and users with the admin role can print the secrets with --show-secrets.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
@@ -286,12 +286,11 @@ and users with the admin role can print the secrets with --show-secrets.`,
 				return c.JSON(explicitSettings(reflect.ValueOf(cfg)))
 			}
 			if !secrets {
-				g.Files = config.MaskSecrets(g.Files)
+				g.Files = config.TagSecrets(g.Vault())
 			}
 			if text, ok := config.Inline(g.Main, config.Files(g.Files)); ok && c.Output == "table" {
 				g.Files = config.Files{g.Main: text}
 			}
-			g.Files = config.TagMasks(g.Files)
 			g.Files[g.Main] = api.WithOrigin(g.Generation)
 			return c.Print(g, func(w io.Writer) {
 				if len(g.Files) == 1 {

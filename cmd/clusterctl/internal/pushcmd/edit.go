@@ -46,7 +46,6 @@ rejected, your edits remain in the file named in the error message.`,
 				return console.Usagef("generation %d has per-director includes and cannot be edited as one "+
 					"file: push its source files instead", g.Number)
 			}
-			text = config.TagMasks(config.Files{g.Main: text})[g.Main]
 			var path string
 			var changed bool
 			if len(replacements) == 0 {

@@ -60,8 +60,7 @@ func showPlan(ctx context.Context, c *cli.Session, cl *api.Client, req api.PushR
 	if err != nil && api.AsError(err).Code != api.CodeNotFound {
 		return err
 	}
-	req.Files = config.Unmask(req.Files, g.Main, g.Files)
-	g.Files = config.Unmask(g.Files, req.Main, req.Files) // only an admin gets the secrets
+	g.Files, req.Files = config.Comparable(g.Files, req.Files, cl.Vaults(ctx, req.Files))
 	p := plan{Base: g.Number, Changes: []effect{}}
 	running, pushed := map[string]*config.Config{}, map[string]*config.Config{}
 	for _, n := range nodes {

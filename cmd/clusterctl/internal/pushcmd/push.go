@@ -89,8 +89,8 @@ func Push(c *cli.Session) *cobra.Command {
 		SuggestFor: []string{"apply"},
 		Long: `Read FILE and its includes, validate it on every director, and commit it as the
 next generation. Use - for standard input. A file with errors changes nothing.
-The asterisks that clusterctl get prints for a secret stand for the stored
-value, as long as their line and the blocks around it keep their meaning.
+A mask from clusterctl get stands for the stored value that its tag names. It
+must keep its keyword, its program and the host that receives it.
 
 Directors that own no VIP apply the generation first, and the owners last. All
 directors roll back automatically if the push causes a problem such as these:
@@ -141,8 +141,7 @@ func (p *pusher) pushFile(ctx context.Context, path string) error {
 	// Leave this error to the director, which can name the addresses that must be added.
 	mixed := slices.ContainsFunc(ds, config.Diagnostic.MixesUnicast)
 	// Only the director can validate a file whose masks it must first replace.
-	p.req.Masked = config.HasMasks(files) &&
-		(ds.HasErrors() || slices.ContainsFunc(ds, func(d config.Diagnostic) bool { return d.Code == config.CodeMasked }))
+	p.req.Masked = config.HasMasks(files)
 	if !mixed && !p.req.Masked && (ds.HasErrors() || p.req.Strict && ds.Count(config.Warning) > 0) {
 		return input.Invalid(p.c, ds, files, "nothing was changed")
 	}
