@@ -334,7 +334,7 @@ func TestStallOutlastsPendingRemoval(t *testing.T) {
 
 // With expire_nodest_conn, ipvsadm -d would reset a server's connections. So it is on only while clusterd needs it.
 func TestExpiryIsOnOnlyAfterRemoval(t *testing.T) {
-	h := newDoubtSite(t, "", "192.0.2.1 80 {", "")
+	h := newDoubtSite(t, "", "192.0.2.1 80", "")
 	for _, step := range []struct {
 		reply   reply
 		lasts   time.Duration
