@@ -315,3 +315,12 @@ func TestSecretsFollowTheirLines(t *testing.T) {
 		}
 	}
 }
+
+// People hide a password in a comment with asterisks of their own.
+func TestAsterisksInCommentAreNoMask(t *testing.T) {
+	for text, want := range map[string]bool{"# auth_pass *****\n": false, "auth_pass *****\n": true} {
+		if got := HasMasks(Files{"k": text}); got != want {
+			t.Errorf("%q: got %v", text, got)
+		}
+	}
+}

@@ -89,9 +89,11 @@ func (l line) keeps(secret Secret, offset int) bool {
 // hasMask reports whether the line has a mask, or a secret that looks like a mistyped one. Other asterisks in a comment
 // are decoration.
 func (l line) hasMask() bool {
-	return HasMask(l.text[:lex.CommentStart(l.text)]) || slices.ContainsFunc(l.spans, func(s Span) bool {
+	comment := lex.CommentStart(l.text)
+	return HasMask(l.text[:comment]) || slices.ContainsFunc(l.spans, func(s Span) bool {
 		value := strings.Trim(l.text[s.From:s.To], `"'`)
-		return HasMask(value) || strings.HasPrefix(value, "*****") && strings.Trim(value, "*-0123456789abcdef") == ""
+		isDamagedMask := strings.HasPrefix(value, "*****") && strings.Trim(value, "*-0123456789abcdef") == ""
+		return HasMask(value) || isDamagedMask && s.From < comment
 	})
 }
 
