@@ -31,6 +31,7 @@ func TestScriptsAreCompared(t *testing.T) {
 	if refused.code == 0 || line == "" || refused.mismatch([]string{"!differs"}) != "" {
 		t.Fatalf("with the default policy: %v", refused)
 	}
+	line = strings.Replace(line, "********", `"a b"`, 1) // as the line's comment says
 	for _, host := range hosts {
 		w.sh(host, "cat >>"+w.stateDir(host)+"/policy <<'END'\n"+line+"\nEND")
 	}

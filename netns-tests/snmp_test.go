@@ -193,7 +193,8 @@ vrrp_instance VI_3 {
 	}
 	served := 0
 	has := map[string]bool{}
-	for line := range strings.Lines(theirs) {
+	masked := strings.NewReplacer("'good'", "'********'", "'master'", "'********'", `"with words"`, `"********"`)
+	for line := range strings.Lines(masked.Replace(theirs)) { // keepalived shows the arguments of commands
 		has[line] = true
 	}
 	for line := range strings.Lines(ours) {

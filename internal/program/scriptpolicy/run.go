@@ -49,6 +49,9 @@ func (p *Policy) forbidCommand(argv []string, appended int, note string) *Forbid
 	}
 	if f.Line = MaskLine(f.exact); f.Line != f.exact {
 		f.Line += " # with the command's arguments in place of the asterisks"
+		if exactLine.MatchString(f.exact) {
+			f.Line += ", each in double quotes"
+		}
 	}
 	f.Line, f.exact = f.Line+note, f.exact+note
 	return f
