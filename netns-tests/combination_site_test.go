@@ -89,9 +89,7 @@ func buildSite(t *testing.T, c combination, release string) *combinedSite {
 // promote makes a director the primary.
 func (s *combinedSite) promote(d string) {
 	s.Helper()
-	stop, err := lab.Serve(s.lab.Host(d), lab.TCP, rolePort)
-	s.check(err)
-	s.primary, s.demote = d, sync.OnceFunc(stop)
+	s.primary, s.demote = d, sync.OnceFunc(s.listen(d, rolePort))
 }
 
 // formSite is buildSite, but returns when the directors run the configuration.
@@ -183,9 +181,20 @@ func (s *combinedSite) addHost(name string, commands ...string) {
 
 func (s *combinedSite) serve(host string, port uint16) {
 	s.Helper()
-	stop, err := lab.Serve(s.lab.Host(host), lab.TCP, port)
+	s.stopServing[host] = s.listen(host, port)
+}
+
+// listen starts a server. On an LVS director only checks use it, and a listener on a VIP would turn fast takeover off.
+func (s *combinedSite) listen(host string, port uint16) (stop func()) {
+	s.Helper()
+	var err error
+	if s.has(lvsVIP) && slices.Contains(s.file.directors, host) {
+		stop, err = lab.ServeLoopback(s.lab.Host(host), port)
+	} else {
+		stop, err = lab.Serve(s.lab.Host(host), lab.TCP, port)
+	}
 	s.check(err)
-	s.stopServing[host] = stop
+	return stop
 }
 
 func (s *combinedSite) addServer(name string) {

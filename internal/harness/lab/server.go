@@ -42,6 +42,11 @@ func Serve(h *netns.Host, p Protocol, port uint16) (stop func(), err error) {
 	return server, nil
 }
 
+// ServeLoopback is Serve with TCP, for a service that only the host's own checks use.
+func ServeLoopback(h *netns.Host, port uint16) (stop func(), err error) {
+	return serveTCP(h, fmt.Sprintf("127.0.0.1:%d", port))
+}
+
 func serveTCP(h *netns.Host, address string) (stop func(), err error) {
 	ln, err := h.Listen("tcp", address)
 	if err != nil {
