@@ -67,7 +67,7 @@ func TestStallWithMasquerading(t *testing.T) {
 	for _, kind := range []daemonKind{kindCluster, kindKeepalived} {
 		t.Run(string(kind), func(t *testing.T) {
 			g := newGroup(t, contender{kind, 2}, setup{virtualServer: true, ipvs: true, nat: true})
-			otherUse{port: 80, prepare: masquerade, reason: "iptables-legacy has a nat table"}.survivesStall(g)
+			otherUse{port: 80, prepare: masquerade, reason: "iptables-legacy has NAT rules"}.survivesStall(g)
 		})
 	}
 }

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
 
 	"quorate/config"
 	"quorate/node/host/internal/listeners"
@@ -120,10 +119,8 @@ type uses struct {
 
 // readUses reads the NAT rules of some hooks, and the listening sockets.
 func readUses(hooks ...*nftables.ChainHook) uses {
-	legacy, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names") // missing without iptables-legacy
-	legacy6, _ := os.ReadFile("/proc/thread-self/net/ip6_tables_names")
-	if slices.Contains(strings.Fields(string(legacy)+string(legacy6)), "nat") {
-		return uses{anyVIP: "iptables-legacy has a nat table"}
+	if hasLegacyNAT("ip", unix.AF_INET, unix.IPPROTO_IP) || hasLegacyNAT("ip6", unix.AF_INET6, unix.IPPROTO_IPV6) {
+		return uses{anyVIP: "iptables-legacy has NAT rules"}
 	}
 	switch table, err := nft.NATTable(hooks...); {
 	case err != nil:
