@@ -60,7 +60,7 @@ func TestOldestSystemd(t *testing.T) {
 			`DAC_OVERRIDE|KILL|SYS_ADMIN) ?)+`,
 		"ExecReload": `/.*`, "ExecStart": `/.*`,
 		"KillMode": `mixed|process`, "NotifyAccess": `main`,
-		"Restart": `always|on-failure`,
+		"Restart":                 `always|on-failure`,
 		"RestrictAddressFamilies": `(AF_(UNIX|INET6?|NETLINK|PACKET) ?)+`, "RestrictNamespaces": `yes|net`,
 		"RuntimeDirectoryPreserve": `restart`, "SystemCallArchitectures": `native`,
 		"SystemCallErrorNumber": `EPERM`, "SystemCallFilter": `@system-service`, "Type": `notify|oneshot`,
