@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"quorate/api"
@@ -87,13 +88,12 @@ func allDirectors(ctx context.Context, c *cli.Session, old, now input.Config, as
 	return names
 }
 
-// findings returns a director's diagnostics, without those that masks cause. If old is a masked generation, these
+// findings returns a director's diagnostics, without those that masks cause. If old has masks, these
 // include all of its errors, such as that a masked variable is no address.
 func findings(f, old input.Config, director string) config.Diagnostics {
-	files, _ := old.Source.(config.Files)
-	masked := config.HasMasks(files)
+	masked := sync.OnceValue(func() bool { return config.HasMasks(filesOf(old, director)) })
 	return slices.DeleteFunc(f.Read(director).Diagnostics(), func(d config.Diagnostic) bool {
-		return d.Code == config.CodeMasked || masked && d.Severity == config.Error &&
+		return d.Code == config.CodeMasked || d.Severity == config.Error && masked() &&
 			slices.ContainsFunc(old.Read(director).Diagnostics(), func(o config.Diagnostic) bool {
 				return o.Code == d.Code && o.Message == d.Message
 			})
