@@ -110,6 +110,13 @@ func TestCheckLooksForKeepalived(t *testing.T) {
 			r.steady(3*time.Second, "d1", vip, "d1")
 		})
 	})
+	t.Run("stops keepalived", func(t *testing.T) {
+		t.Parallel()
+		r := tracking(t, script(inScript), "track_script")
+		r.write("check", "#!/bin/sh\nif [ -e /run/dead ]; then killall keepalived; fi\n")
+		r.elect(nil, "d1")
+		r.undisturbed("d1", func() { r.expect(r.tryConvert("d1", ""), 4, "keeps running", "stops keepalived") })
+	})
 	t.Run("under the name keepalived", func(t *testing.T) {
 		t.Parallel()
 		r := tracking(t, script(inline), "track_script")
@@ -211,4 +218,38 @@ func TestLeaveRefusesFlush(t *testing.T) {
 	r.edit("d1", " lvs_flush\n", "")
 	r.expect(r.reloadFile("d1"), 0, "active")
 	r.expect(r.tryCtl("d1", "leave", r.file("d1")), 7, "no systemd: start keepalived")
+}
+
+// No search finds every check that needs keepalived. The second host must then keep its keepalived, which serves.
+func TestJoinKeepsLastWorkingKeepalived(t *testing.T) {
+	t.Parallel()
+	r := newRoad(t, []string{"d1", "d2"}, "vrrp_instance", "vrrp_script alive {\n script DIR/check\n timeout 20\n}\nvrrp_instance",
+		"interface eth0", "interface eth0\n track_script {\n alive\n }")
+	for _, h := range []string{"d1", "d2"} {
+		r.write(h+".conf", strings.ReplaceAll(string(readFile(r, r.file(h))), "DIR", r.dir))
+	}
+	r.check(os.Chmod(r.write("check", "#!/bin/sh\nfor p in /proc/[0-9]*; do\n read name <$p/comm\n"+
+		` case $name in keepalive?) [ $p/ns/net -ef /proc/self/ns/net ] && exit 0; esac`+"\ndone\nexit 1\n"), 0o755))
+	r.elect(nil, "d1", "d2")
+	r.convert("d1", "")
+	r.owned(20*time.Second, "d2", vip, "d1", "d2")
+	if got := r.tryConvert("d2", "d1"); got.code == 0 || got.mismatch([]string{"in FAULT on d1", "keepalived keeps running"}) != "" {
+		t.Errorf("join --convert: %v", got)
+	}
+	r.steady(4*time.Second, "d2", vip, "d1", "d2")
+}
+
+// "init_file overwrite" applies when keepalived starts. A conversion must keep the value that was written since.
+func TestConvertKeepsTrackFile(t *testing.T) {
+	t.Parallel()
+	r := newRoad(t, []string{"d1"}, "vrrp_instance", "track_file less {\n file DIR/less\n init_file 0 overwrite\n}\nvrrp_instance",
+		"interface eth0", "interface eth0\n track_file {\n less weight -1\n }")
+	r.write("d1.conf", strings.ReplaceAll(string(readFile(r, r.file("d1"))), "DIR", r.dir))
+	r.elect(nil, "d1")
+	file := r.write("less", "7\n")
+	r.convert("d1", "")
+	r.steady(2*time.Second, "d1", vip, "d1")
+	if now := string(readFile(r, file)); now != "7\n" {
+		t.Errorf("the file has %q", now)
+	}
 }

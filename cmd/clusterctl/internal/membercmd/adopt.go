@@ -21,8 +21,10 @@ import (
 	"quorate/internal/program/console"
 	"quorate/internal/program/dropin"
 	"quorate/internal/program/hostconf"
+	"quorate/node"
 	"quorate/node/host/proc"
 	"quorate/node/host/statedir"
+	"quorate/vrrp"
 )
 
 // adoption moves the configuration of a running keepalived into the cluster, and then replaces that keepalived.
@@ -162,6 +164,9 @@ func (a *adoption) notReady(st *health.Status) string {
 	}) {
 		return "clusterd is not running as a cluster member yet"
 	}
+	if why := a.failingElsewhere(st); why != "" {
+		return why
+	}
 	outside := nonMembers(st, a.routers)
 	for _, n := range st.Nodes {
 		if len(outside) > 0 && n.Name != a.name && hasUnknownAddresses(n) {
@@ -170,6 +175,31 @@ func (a *adoption) notReady(st *health.Status) string {
 		}
 	}
 	return ""
+}
+
+// failingElsewhere returns why keepalived must go on, or "". If a script fails on every converted director, it may need
+// keepalived in a way that no search has found, and would then fail here too.
+func (a *adoption) failingElsewhere(st *health.Status) (why string) {
+	cfg, _ := config.Parse(hostconf.Main, config.Files{hostconf.Main: a.file.Text}, config.Options{NoServices: true})
+	isScript := func(name string) bool {
+		return slices.ContainsFunc(cfg.Scripts, func(s *config.Script) bool { return s.Name == name })
+	}
+	scriptFails := func(i node.InstanceStatus) bool {
+		return i.State == vrrp.Fault.String() && i.Standby == "" && slices.ContainsFunc(i.Failing, isScript)
+	}
+	for _, n := range st.Nodes {
+		if n.Name == a.name || n.Witness {
+			continue
+		}
+		at := slices.IndexFunc(n.Instances, scriptFails)
+		if at < 0 {
+			return ""
+		}
+		why = fmt.Sprintf("%s is in FAULT on %s (%s), so keepalived keeps running here. Correct that check, which must "+
+			`not look for keepalived, or add "primary" if it passes on one host only. Then repeat this command`,
+			n.Instances[at].Name, n.Name, n.Instances[at].Detail)
+	}
+	return why
 }
 
 // merge makes keepalived's file this director's part of the configuration, and names the routers that have yet to

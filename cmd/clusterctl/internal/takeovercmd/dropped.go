@@ -32,11 +32,14 @@ func refuseDropped(k proc.Keepalived, theirs *config.Config) error {
 	return nil
 }
 
-// refuseDependentChecks fails if a check of cfg cannot pass once k has ended. The two daemons agree until then, so
-// no comparison shows it. daemon is clusterd's command line. then is the rest of the remedy.
+// refuseDependentChecks fails if a check of cfg cannot pass once k has ended, or moves the VIPs by stopping k. The two
+// daemons agree until then, so no comparison shows it. daemon is clusterd's command line. then is the rest of the remedy.
 func refuseDependentChecks(k proc.Keepalived, cfg *config.Config, daemon []string, then string) error {
 	e := judge.ErrandsOf(cfg)
 	found := stopscan.NeedKeepalived(e.Tracked, e.Programs, e.Processes, daemon)
+	for _, stop := range stopscan.Find(e.Tracked, stopscan.Here) {
+		found = append(found, stop.Diagnostic())
+	}
 	if len(found) == 0 {
 		return nil
 	}

@@ -85,6 +85,7 @@ func (w *worker) Act(a node.Action) {
 		}
 	case node.WatchTrackers:
 		ctx := w.trackers.Restart(w.loop)
+		w.files.Shared = w.joined != ""
 		w.files.Follow(ctx, w.loop, a.Files)
 		if w.bfd != nil {
 			w.bfd.Configure(a.BFDs)

@@ -2,6 +2,7 @@ package loop
 
 import (
 	"context"
+	"os"
 
 	"quorate/config"
 	"quorate/node"
@@ -24,6 +25,7 @@ func (t *Task) Restart(l *Loop) (ctx context.Context) {
 // so that a value written since then survives a reload.
 type TrackFiles struct {
 	Adopted bool // a crashed worker has already initialised the first list
+	Shared  bool // another daemon runs, so it has initialised the files that exist
 	seen    map[string]bool
 }
 
@@ -40,7 +42,8 @@ func (f *TrackFiles) fresh(list []*config.TrackFile) (files []*config.TrackFile)
 		f.seen = map[string]bool{}
 	}
 	for _, t := range list {
-		if !f.seen[t.File.V] && !f.Adopted {
+		_, missing := os.Lstat(t.File.V)
+		if !f.seen[t.File.V] && !f.Adopted && (!f.Shared || missing != nil) {
 			files = append(files, t)
 		}
 		f.seen[t.File.V] = true
