@@ -108,6 +108,8 @@ func TestRedisReplaced(t *testing.T) {
 		{"database-paused", "clusterd", copied, pauseRedis},
 		{"database-paused-then-slow", "clusterd", copied, thenSlow(pauseRedis)},
 		{"cut-off-then-slow", "clusterd", copied, thenSlow(cutOffHost)},
+		{"host-paused-until-slow", "clusterd", copied, untilSlow(pauseHost)},
+		{"cut-off-until-slow", "clusterd", copied, untilSlow(cutOffHost)},
 		{"database-paused-script-preempts", "clusterd", preempting, pauseRedis},
 		{"database-paused-keepalived", "keepalived", fmt.Sprintf(plainCheckConf, asksRedis), pauseRedis},
 	} {
@@ -165,6 +167,18 @@ func thenSlow(fault func(*pgSite) func()) func(*pgSite) func() {
 			end()
 			time.Sleep(1500 * time.Millisecond)
 			s.sh("d1", "kill -STOP $(cat /run/redis.pid); sleep 2; kill -CONT $(cat /run/redis.pid)")
+		}
+	}
+}
+
+// untilSlow brings the former master back while the new one is stalled.
+func untilSlow(fault func(*pgSite) func()) func(*pgSite) func() {
+	return func(s *pgSite) func() {
+		end := fault(s)
+		return func() {
+			s.sh("d1", "kill -STOP $(cat /run/redis.pid); sleep 1.6")
+			end()
+			s.sh("d1", "sleep 0.6; kill -CONT $(cat /run/redis.pid)")
 		}
 	}
 }

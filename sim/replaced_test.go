@@ -98,15 +98,16 @@ func TestReplacedPrimary(t *testing.T) {
 }
 
 // A successor that reaches no other host counts as isolated, but its predecessor is no director that served meanwhile.
+// A drain does not give the VIP back either.
 func TestLoneSuccessorKeepsVIP(t *testing.T) {
 	t.Parallel()
-	for _, settings := range []string{"", "nopreempt"} {
-		d := &database{schedule: newSchedule(t, 1)}
+	for _, c := range [][2]string{{"", "mark"}, {"nopreempt", "mark"}, {"nopreempt", "drain d2"}} {
+		d, settings := &database{schedule: newSchedule(t, 1)}, c[0]
 		d.do("world nodes=(d1,d2) client=c1")
 		d.do("push\nvrrp_script leader {\n script /bin/true\n interval 0.25\n primary\n}\nvrrp_instance DB {\n "+
 			"interface eth0\n virtual_router_id 51\n version 3\n advert_int 0.2\n priority 100\n %s\n "+
 			"virtual_ipaddress {\n 10.0.0.100\n }\n track_script {\n leader\n }\n}", settings)
-		for verb := range strings.SplitSeq("run 15s;host-pause for=20s d1;run 7s;script d2 leader exit=0;run 12.9s", ";") {
+		for verb := range strings.SplitSeq("run 15s;"+c[1]+";run 1s;host-pause for=20s d1;run 7s;script d2 leader exit=0;run 12.9s", ";") {
 			d.do("%s", verb)
 		}
 		d.keeps("d2", 10*time.Second)

@@ -44,6 +44,8 @@ type instance struct {
 	isolated isolated
 
 	succession policy.Succession
+	// awaitsPredecessor is until when the silent owner that this primary has replaced may return as MASTER.
+	awaitsPredecessor time.Duration
 
 	start startup
 	host  instanceHost

@@ -19,6 +19,10 @@ import (
 // shorter failure may be a restart of the database, which a script cannot tell from a demotion.
 const replicaAfter = time.Minute
 
+// predecessorLife is how long a successor expects a silent owner to return. A hanging script does not lower its priority
+// meanwhile, because that owner would win. The script's timeout still applies.
+const predecessorLife = 5 * time.Minute
+
 // updateSuccession runs when the verdict of a "primary" script has changed, before the instances learn of it.
 func (t *tracker) updateSuccession(e *Elector) {
 	passes := t.Health() == vrrp.HealthGood
@@ -36,6 +40,7 @@ func (t *tracker) updateSuccession(e *Elector) {
 		otherOwns := i.rx.priority != vrrp.PriorityStop && i.rx.at >= i.tenure.Ended
 		if otherOwns && i.m.State() == vrrp.Fault {
 			i.succession.Outranks = max(i.rx.priority, i.m.Priority())
+			i.awaitsPredecessor = e.now + predecessorLife
 		}
 	}
 }
@@ -44,7 +49,8 @@ func (t *tracker) updateSuccession(e *Elector) {
 // file's priorities apply.
 func (i *instance) hearPredecessor(e *Elector) {
 	s, was := &i.succession, i.succession
-	if i.m.State() == vrrp.Master || i.follows() == "" {
+	if i.m.State() == vrrp.Master || i.follows() == "" { // the predecessor yields, and must then hear this owner
+		i.awaitsPredecessor = min(i.awaitsPredecessor, e.now+i.m.MasterDownInterval())
 		return
 	}
 	s.Outranks = 0

@@ -70,6 +70,9 @@ func (t *tracker) checkOverdue(e *Elector) {
 
 // unconfirmedBy returns the overdue "primary" script that the instance follows, or nil.
 func (i *instance) unconfirmedBy(e *Elector) *tracker {
+	if i.succession.Outranks != 0 && e.now < i.awaitsPredecessor {
+		return nil
+	}
 	for _, t := range e.trackers {
 		if t.pace.overdue && i.cfg.Priority.V != vrrp.PriorityOwner && i.followsScript(e, t) {
 			return t

@@ -30,7 +30,7 @@ func Decide(in *Input) Decision {
 		limits.Forbid = in.Keepalived
 	}
 	drained := d.Override != nil && d.Override.Drains()
-	if drained {
+	if drained && !in.succeeds(d.Override) {
 		limits.Resign = d.Override.String()
 		if limits.Barred = d.Override.Kind() == event.OverrideBarred; limits.Barred {
 			limits.Forbid = limits.Resign
@@ -73,6 +73,12 @@ func Decide(in *Input) Decision {
 		d.Constrain.Directive = in.directive(d.PingMaster, drained)
 	}
 	return d
+}
+
+// succeeds reports whether a promoted primary keeps its priority in spite of a drain, because the VIP could only go to
+// its predecessor.
+func (in *Input) succeeds(drain *event.VIPOrder) bool {
+	return in.Primary && in.Contest.Outranks != 0 && drain.Kind() != event.OverrideBarred
 }
 
 // lease answers whether the director may hold the VIP. It returns why not, or until when.
@@ -187,13 +193,13 @@ func (in *Input) priority(base uint8, o *event.VIPOrder, checkFails bool) vrrp.E
 	p := vrrp.Evaluate(base, in.Tracks)
 	why := ""
 	switch ended := in.Applied; {
-	case o != nil && o.Drains():
+	case o != nil && o.Drains() && !in.succeeds(o):
 		p.Priority, p.Lowered, p.Detail = 1, "", o.String()
 		return p
 	case in.Unconfirmed != "":
 		p.Priority, p.Lowered, p.Detail = 1, "", in.Unconfirmed
 		return p
-	case o != nil && checkFails:
+	case o != nil && checkFails && !o.Drains():
 		p.Priority, why = in.whileFailing(o), o.String()+", but a check fails"
 	case o != nil:
 		why = o.String()

@@ -167,6 +167,7 @@ func TestPrecedence(t *testing.T) {
 			"resign: no answer; priority 1"},
 		{"a new primary outranks a silent one", []fact{promoted}, "priority 151"},
 		{"unconfirmed primary over its promotion", []fact{master, unconfirmed, promoted}, "resign: no answer; priority 1"},
+		{"a promotion over a drain", []fact{master, promoted, given(drain)}, "priority 151"},
 		{"a former primary does not preempt", []fact{deposed},
 			"no preempt: this director was the primary before, and may not know that it was replaced"},
 		{"drain over unconfirmed primary", []fact{master, unconfirmed, given(drain)}, drained},
