@@ -237,6 +237,10 @@ func TestJoinKeepsLastWorkingKeepalived(t *testing.T) {
 		t.Errorf("join --convert: %v", got)
 	}
 	r.steady(4*time.Second, "d2", vip, "d1", "d2")
+
+	r.write("check", "#!/bin/sh\ntrue\n")
+	r.owned(20*time.Second, "d1", vip, "d1", "d2")
+	r.convert("d2", "d1")
 }
 
 // "init_file overwrite" applies when keepalived starts. A conversion must keep the value that was written since.

@@ -140,7 +140,11 @@ func (a *adoption) run(ctx context.Context) error {
 	defer cancel()
 	cl := api.NewClient(a.c.Socket)
 	defer cl.Close()
-	if err := cli.Await(pushing, cl, a.notReady); err != nil {
+	var ready *health.Status
+	if err := cli.Await(pushing, cl, func(st *health.Status) string { ready = st; return a.notReady(st) }); err != nil {
+		return err
+	}
+	if err := a.refuseSharedFailure(ready); err != nil {
 		return err
 	}
 	_, err := reloadcmd.Push(pushing, a.c, cl, reloadcmd.Change{Message: "keepalived's configuration of " + a.name,
@@ -164,9 +168,6 @@ func (a *adoption) notReady(st *health.Status) string {
 	}) {
 		return "clusterd is not running as a cluster member yet"
 	}
-	if why := a.failingElsewhere(st); why != "" {
-		return why
-	}
 	outside := nonMembers(st, a.routers)
 	for _, n := range st.Nodes {
 		if len(outside) > 0 && n.Name != a.name && hasUnknownAddresses(n) {
@@ -177,9 +178,9 @@ func (a *adoption) notReady(st *health.Status) string {
 	return ""
 }
 
-// failingElsewhere returns why keepalived must go on, or "". If a script fails on every converted director, it may need
-// keepalived in a way that no search has found, and would then fail here too.
-func (a *adoption) failingElsewhere(st *health.Status) (why string) {
+// refuseSharedFailure fails if a script fails on every converted director. It may need keepalived in a way that no search
+// has found, and would then fail here too.
+func (a *adoption) refuseSharedFailure(st *health.Status) (err error) {
 	cfg, _ := config.Parse(hostconf.Main, config.Files{hostconf.Main: a.file.Text}, config.Options{NoServices: true})
 	isScript := func(name string) bool {
 		return slices.ContainsFunc(cfg.Scripts, func(s *config.Script) bool { return s.Name == name })
@@ -193,13 +194,13 @@ func (a *adoption) failingElsewhere(st *health.Status) (why string) {
 		}
 		at := slices.IndexFunc(n.Instances, scriptFails)
 		if at < 0 {
-			return ""
+			return nil
 		}
-		why = fmt.Sprintf("%s is in FAULT on %s (%s), so keepalived keeps running here. Correct that check, which must "+
-			`not look for keepalived, or add "primary" if it passes on one host only. Then repeat this command`,
-			n.Instances[at].Name, n.Name, n.Instances[at].Detail)
+		err = api.Errorf(api.CodeConflict, "%s: %s is in FAULT on %s (%s)", keepalivedRuns, n.Instances[at].Name, n.Name,
+			n.Instances[at].Detail).WithHint(`correct that check, which must not look for keepalived, or add "primary" if it ` +
+			"passes on one host only. Then repeat this command")
 	}
-	return why
+	return err
 }
 
 // merge makes keepalived's file this director's part of the configuration, and names the routers that have yet to
