@@ -27,6 +27,7 @@ const predecessorLife = 5 * time.Minute
 func (t *tracker) updateSuccession(e *Elector) {
 	passes := t.Health() == vrrp.HealthGood
 	wasReplica := e.now-max(t.since, t.pace.lastSlow) >= replicaAfter && e.now-t.started <= t.pace.patience()
+	followsHang := e.now-t.started > t.pace.patience()/2 || t.started-t.pace.lastSlow <= t.script.Interval.V
 	for _, i := range e.instances {
 		if !i.followsScript(e, t) {
 			continue
@@ -37,6 +38,7 @@ func (t *tracker) updateSuccession(e *Elector) {
 			continue
 		}
 		i.succession.Deposed = i.succession.Deposed && !wasReplica
+		i.succession.Rival = i.succession.Deposed && followsHang
 		otherOwns := i.rx.priority != vrrp.PriorityStop && i.rx.at >= i.tenure.Ended
 		if otherOwns && i.m.State() == vrrp.Fault {
 			i.succession.Outranks = max(i.rx.priority, i.m.Priority())

@@ -102,7 +102,8 @@ type Succession struct {
 	Outranks uint8
 	// Deposed says that this director lost the VIP to its "primary" script, and may not have been a replica since.
 	Deposed bool
-	// Rival says that this director's script has passed beside that of a healthy owner.
+	// Rival says that this director's script has passed beside that of a healthy owner, or after a hang in which it lost
+	// the VIP.
 	Rival bool
 	// OwnerWaits says that the owner advertises the lowest priority, as it does while its script hangs.
 	OwnerWaits bool
@@ -110,7 +111,7 @@ type Succession struct {
 
 // sparesOwner reports whether an owner that waits for a successor is to keep the VIP. Only a director that was promoted
 // meanwhile is that successor. Any other is more likely the owner's predecessor.
-func (s Succession) sparesOwner() bool { return s.OwnerWaits && (s.Deposed || s.Rival) }
+func (s Succession) sparesOwner() bool { return s.OwnerWaits && s.Rival }
 
 // Lease is what is known of the instance's lease.
 type Lease struct {
