@@ -12,7 +12,7 @@ import (
 )
 
 // SwitchOver is the remedy for a VIP that only the primary may hold.
-const SwitchOver = "switch the database over (Patroni: patronictl switchover; Redis: SENTINEL FAILOVER); " +
+const SwitchOver = "switch the database over (Patroni: patronictl switchover; Redis: stop the master); " +
 	"the VIP follows"
 
 // Stay is an instance that a drain cannot move, because only the primary may hold it.

@@ -46,6 +46,8 @@ type instance struct {
 	succession policy.Succession
 	// awaitsPredecessor is until when the silent owner that this primary has replaced may return as MASTER.
 	awaitsPredecessor time.Duration
+	// rivalFrom is when the owner would have noticed a hang that began before this director was promoted.
+	rivalFrom time.Duration
 
 	start startup
 	host  instanceHost

@@ -39,6 +39,7 @@ func (t *tracker) updateSuccession(e *Elector) {
 		}
 		i.succession.Deposed = i.succession.Deposed && !wasReplica
 		i.succession.Rival = i.succession.Deposed && followsHang
+		i.rivalFrom = e.now + t.script.Interval.V + 2*t.pace.patience()
 		otherOwns := i.rx.priority != vrrp.PriorityStop && i.rx.at >= i.tenure.Ended
 		if otherOwns && i.m.State() == vrrp.Fault {
 			i.succession.Outranks = max(i.rx.priority, i.m.Priority())
@@ -58,7 +59,7 @@ func (i *instance) hearPredecessor(e *Elector) {
 	s.Outranks = 0
 	if i.m.State() == vrrp.Backup && i.rx.priority != vrrp.PriorityStop {
 		s.OwnerWaits = i.rx.priority == 1
-		s.Rival = s.Rival || !s.OwnerWaits
+		s.Rival = s.Rival || !s.OwnerWaits && e.now >= i.rivalFrom
 	}
 	if *s != was {
 		i.evaluate(e)

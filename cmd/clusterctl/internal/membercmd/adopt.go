@@ -197,8 +197,8 @@ func (a *adoption) refuseSharedFailure(st *health.Status) (err error) {
 			return nil
 		}
 		err = api.Errorf(api.CodeConflict, "%s: %s is in FAULT on %s (%s)", keepalivedRuns, n.Instances[at].Name, n.Name,
-			n.Instances[at].Detail).WithHint(`correct that check, which must not look for keepalived, or add "primary" if it ` +
-			"passes on one host only. Then repeat this command")
+			n.Instances[at].Detail).WithHint("start the service there if it is down. If the check looks for keepalived, " +
+			`correct it on every host and reload. If it passes on one host only, add "primary". Then repeat this command`)
 	}
 	return err
 }
