@@ -206,7 +206,9 @@ func run(ctx context.Context, c *cli.Session, pid int) (result, error) {
 
 // checkWithoutKeepalived refuses to end the last keepalived of a host if one of clusterd's checks depends on it.
 func (h *handover) checkWithoutKeepalived(own *api.NodeStatus) error {
-	if _, standsIn := noteOf(h.clusterd()); standsIn || len(proc.Keepaliveds(h.keepalived.PID)) > 0 {
+	_, standsIn := noteOf(h.clusterd())
+	packageFollows := os.Getenv("QUORATE_PACKAGE_FOLLOWS") != "" // set while quorate-keepalived is installed on a member
+	if standsIn || packageFollows || len(proc.Keepaliveds(h.keepalived.PID)) > 0 {
 		return nil
 	}
 	cfg, err := h.ownConfig(own)
