@@ -46,13 +46,24 @@ func (p *Process) Exited() bool {
 	}
 }
 
+// pauseGrace is how late a timeout must be to show that the host was paused, and the script with it. The script then
+// gets as much time again.
+const pauseGrace = time.Second
+
 // Wait reports whether the script exits within limit and before stop is closed. Otherwise it
 // terminates the script's process group.
 func (p *Process) Wait(limit time.Duration, stop <-chan struct{}) bool {
-	select {
-	case <-p.done:
-	case <-stop:
-	case <-time.After(limit):
+	began := time.Now()
+	wait := func(d time.Duration) {
+		select {
+		case <-p.done:
+		case <-stop:
+		case <-time.After(d):
+		}
+	}
+	wait(limit)
+	if time.Since(began) > limit+pauseGrace {
+		wait(pauseGrace)
 	}
 	if p.Exited() {
 		return true

@@ -90,3 +90,16 @@ func trackAll(t *testing.T, s *notify.Scripts, out chan node.ScriptResult) {
 		}
 	}
 }
+
+// A pause of the whole host, as of a virtual machine, is no timeout of the script that it interrupts.
+func TestPauseIsNoTimeout(t *testing.T) {
+	testenv.Slow(t)
+	out := make(chan node.ScriptResult, 1)
+	s := notify.NewScripts(slog.New(slog.DiscardHandler), func(r node.ScriptResult) { out <- r })
+	defer s.Close()
+	pause := fmt.Sprintf("sleep 0.1; kill -STOP %d; sleep 4; kill -CONT %[1]d; sleep 0.1", os.Getpid())
+	s.Track(node.RunScript{Script: "paused", Command: sh(pause), Timeout: 2 * time.Second})
+	if r := <-out; r.ExitCode != 0 {
+		t.Errorf("%+v", r)
+	}
+}
