@@ -257,3 +257,15 @@ func TestConvertKeepsTrackFile(t *testing.T) {
 		t.Errorf("the file has %q", now)
 	}
 }
+
+// An unrelated keepalived on the host has not initialised this daemon's files, so "init_file overwrite" applies.
+func TestTrackFileIsInitialisedBesideOtherDaemon(t *testing.T) {
+	t.Parallel()
+	r := newRoad(t, []string{"d1"})
+	r.elect(nil, "d1")
+	file := r.write("less", "7\n")
+	conf := r.write("other.conf", "track_file less {\n file "+file+"\n init_file 0 overwrite\n}\nvrrp_instance OTHER {\n interface eth0\n"+
+		" virtual_router_id 99\n priority 100\n virtual_ipaddress {\n 192.168.2.249\n }\n track_file {\n less\n }\n}\n")
+	r.standalone("d1", conf)
+	r.eventually(10*time.Second, "the file is overwritten", func() string { return lacks(string(readFile(r, file)), "0") })
+}

@@ -25,7 +25,7 @@ func (t *Task) Restart(l *Loop) (ctx context.Context) {
 // so that a value written since then survives a reload.
 type TrackFiles struct {
 	Adopted bool // a crashed worker has already initialised the first list
-	Shared  bool // another daemon runs, so it has initialised the files that exist
+	Shared  bool // the daemon that this one replaces has initialised the files that exist
 	seen    map[string]bool
 }
 

@@ -16,7 +16,7 @@ import (
 // follow replaces the watchers of tracked files, services, BFD sessions and processes.
 func (w *worker) follow(a node.WatchTrackers) {
 	ctx := w.trackers.Restart(w.loop)
-	w.files.Shared = w.others != ""
+	w.files.Shared = w.others != "" && w.related
 	w.files.Follow(ctx, w.loop, a.Files)
 	if w.cfg.RunDir != "" && len(a.Services) > 0 {
 		go reach.Follow(ctx, w.cfg.RunDir, a.Services, w.loop.Post, w.loop.ErrorSink())
