@@ -187,7 +187,7 @@ func (in *Input) override() *event.VIPOrder {
 	return found
 }
 
-// priority adds the tracking weights to base. A drain or an unconfirmed primary replaces the result, a
+// priority adds the tracking weights to base. A drain (but see succeeds) or an unconfirmed primary replaces the result, a
 // failed check suspends the raise of any other override, and a fast takeover or a promotion sets a lower bound.
 func (in *Input) priority(base uint8, o *event.VIPOrder, checkFails bool) vrrp.Evaluation {
 	p := vrrp.Evaluate(base, in.Tracks)

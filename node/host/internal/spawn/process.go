@@ -47,7 +47,7 @@ func (p *Process) Exited() bool {
 }
 
 // pauseGrace is how late a timeout must be to show that the host was paused, and the script with it. The script then
-// gets as much time again.
+// gets this long to finish.
 const pauseGrace = time.Second
 
 // Wait reports whether the script exits within limit and before stop is closed. Otherwise it
