@@ -65,6 +65,7 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 	case supervisor.KindHello:
 		if vrrp {
 			s.follower.Step(rollout.Restarted{})
+			s.peers.RepeatVRRP()
 		}
 		s.peers.SyncMembers()
 	case supervisor.KindState:

@@ -174,3 +174,19 @@ func TestNoCloneAtOtherAddresses(t *testing.T) {
 		}
 	}
 }
+
+// A clone's first election can end before its cluster worker has started. Like keepalived, it follows its original.
+func TestCloneWithSlowStart(t *testing.T) {
+	t.Parallel()
+	all := []string{"d1", "d2", "n1"}
+	w := newWorld(t, all...)
+	w.formServing(w.write("site.conf", siteConf(false, "d1", "d2")), "d1", "d2")
+	w.comesToBeHealthy("d1", "d2")
+	w.cloneOf("d1")
+	moves := filepath.Join(w.stateDir("n1"), "moves.json") // the cluster worker reads it first, and waits for a writer
+	w.sh("n1", "rm -f "+moves+"; mkfifo -m 666 "+moves)
+	w.startClusterd("n1")
+	w.steady(6*time.Second, "d1", vip, all...)
+	w.sh("n1", "mv "+moves+" "+moves+".fifo; echo {} | timeout 5 tee "+moves+".fifo")
+	w.comesToPrint(10*time.Second, "n1", "status", "is a clone of d1")
+}

@@ -65,6 +65,13 @@ func (s *Set) SyncVRRP() {
 	}
 }
 
+// RepeatVRRP makes the next SyncVRRP confirm the peer list to a vrrp worker that has just started.
+func (s *Set) RepeatVRRP() {
+	s.view.mu.Lock()
+	defer s.view.mu.Unlock()
+	s.view.saved = false
+}
+
 // SetKeeps records which instances a member owns with local changes, and tells the vrrp worker at once.
 func (s *Set) SetKeeps(member string, instances []string) {
 	s.mu.Lock()

@@ -24,6 +24,9 @@ func (i *instance) isRelieved(e *Elector, t vrrp.Transition) bool {
 	if t.From != vrrp.Master || t.To != vrrp.Backup || !slices.Contains(planned, t.Reason) {
 		return false
 	}
+	if i.m.Limits().Barred { // a clone cannot tell the owner which connections to forward
+		return false
+	}
 	f, drained := i.fitness(e), i.own.override != nil && i.own.override.Drains()
 	return f.Trackers.Len() == 0 && (f.Host.Len() == 0 || drained)
 }

@@ -214,7 +214,12 @@ func (w *worker) prime() {
 	keys, err := w.cfg.Generations.AdvertKeys()
 	w.report.SetError(signingKeysKey, err)
 	w.give(keys)
+	// Until the cluster worker confirms the saved list, it may be old, or copied from the original of a clone. Only an
+	// owner's list is surely from this boot.
 	members := w.readPeers()
+	for k := range members.List {
+		members.List[k].Doubtful = members.List[k].Doubtful || !w.files.Adopted
+	}
 	w.give(members)
 	for _, f := range w.loop.PreviousConfigs(members.List) {
 		w.give(f)
