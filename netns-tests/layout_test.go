@@ -1,0 +1,189 @@
+package netnstests
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"quorate/internal/harness/testenv"
+)
+
+// layoutCell is one trial of the table.
+type layoutCell struct {
+	layout layout
+	file   layoutFile
+	fault  layoutFault
+}
+
+func (c layoutCell) name() string { return c.layout.name + "/" + c.file.name + "/" + c.fault.name }
+
+func layoutCells() (cells []layoutCell) {
+	for _, l := range layouts {
+		for _, file := range layoutFiles {
+			for _, fault := range layoutFaults {
+				wanted := l.only == nil || l.only.MatchString(file.name+"/"+fault.name)
+				if wanted && (fault.on == nil || slices.Contains(fault.on, l.name)) {
+					cells = append(cells, layoutCell{l.withDefaults(), file, fault})
+				}
+			}
+		}
+	}
+	return cells
+}
+
+var namesCells = regexp.MustCompile(`Layouts\$?/`)
+
+// On no ordinary network does a fault or a planned move cost quorate's clients more than keepalived's. The test
+// is not parallel, because the load of other labs would widen its margin.
+func TestLayouts(t *testing.T) {
+	cells := layoutCells()
+	switch {
+	case namesCells.MatchString(flag.Lookup("test.run").Value.String()):
+	case testenv.Soak():
+		cells = soakCells(cells)
+	default:
+		cells = sampleCells(cells, seed(t))
+	}
+	playLayouts(t, cells)
+}
+
+// soakCells returns this round's part. The order is mixed, so that a part has every file and fault.
+func soakCells(cells []layoutCell) (part []layoutCell) {
+	shuffleCells(cells, 0)
+	for i, c := range cells {
+		if testenv.SoakTakes(i) {
+			part = append(part, c)
+		}
+	}
+	return part
+}
+
+// sampleCells returns one wave.
+func sampleCells(cells []layoutCell, seed uint64) []layoutCell {
+	cells = slices.DeleteFunc(cells, func(c layoutCell) bool { return c.layout.inGuest })
+	shuffleCells(cells, seed)
+	return cells[:*waveSize]
+}
+
+func shuffleCells(cells []layoutCell, seed uint64) {
+	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(cells), func(i, j int) { cells[i], cells[j] = cells[j], cells[i] })
+}
+
+// regressedCells are those in which 0.12.0 failed its clients.
+var regressedCells = []string{
+	"vrrp-net/equal/power", "vrrp-net/weighted/reboot-backup", "unicast/plain/table-full", "long-arp/equal/switch",
+	"policy-routes/nginx/move", "onlink/nginx/none", "two-cards/nginx/move", "kube-proxy/nginx/move",
+	"v6-upstreams/nginx/move",
+}
+
+// The cells that have failed once do not wait for a sample to take them.
+func TestLayoutRegressions(t *testing.T) {
+	cells := slices.DeleteFunc(layoutCells(), func(c layoutCell) bool { return !slices.Contains(regressedCells, c.name()) })
+	if len(cells) != len(regressedCells) {
+		t.Fatalf("the table has only %d of the cells %v", len(cells), regressedCells)
+	}
+	playLayouts(t, cells)
+}
+
+func playLayouts(t *testing.T, cells []layoutCell) {
+	needLab(t)
+	testenv.Need(t, "keepalived", "nft", "nginx", "haproxy", "curl", "sysctl")
+	// A wave lasts as long as its longest fault.
+	slices.SortStableFunc(cells, func(a, b layoutCell) int { return int(a.fault.length - b.fault.length) })
+	w := newWave()
+	for _, c := range cells {
+		if c.layout.inGuest {
+			t.Run(c.name(), func(t *testing.T) {
+				if inGuest(t) {
+					c.run(t, func() {}, func() {})
+				}
+			})
+			continue
+		}
+		w.add(t, c.name(), c.run)
+		if w.size == *waveSize {
+			w.run()
+			w = newWave()
+		}
+	}
+	w.run()
+}
+
+// run plays the cell on a cluster and on keepalived at once, and compares their clients.
+func (c layoutCell) run(t *testing.T, ready, measured func()) {
+	kinds := [...]daemonKind{kindCluster, kindKeepalived}
+	var sites [len(kinds)]*layoutSite
+	var costs [len(kinds)][]clientCost
+	each := func(f func(i int)) {
+		var wg sync.WaitGroup
+		for i := range kinds {
+			wg.Go(func() { f(i) })
+		}
+		wg.Wait()
+		if t.Failed() {
+			t.FailNow()
+		}
+	}
+	each(func(i int) { sites[i] = newLayoutSite(t, c, kinds[i]) })
+	ready()
+	each(func(i int) { costs[i] = sites[i].play() })
+	measured()
+
+	noise := sites[0].late + sites[1].late
+	report := fmt.Sprintf("fault at %s, noise %v", sites[0].began.Format("15:04:05.000"), noise.Round(time.Millisecond))
+	for i, client := range c.layout.clients {
+		got, ref := costs[0][i], costs[1][i]
+		report += fmt.Sprintf("\n%-6s quorate    %v\n%-6[1]s keepalived %[3]v", client.host, got, ref)
+		problems := slices.Concat(got.worseThan(ref, noise), c.unmet(got, noise))
+		if len(problems) > 0 {
+			t.Errorf("%s: %s", client.host, strings.Join(problems, "; "))
+		}
+	}
+	t.Log(report)
+}
+
+// unmet lists what a cell demands whatever keepalived's clients get.
+func (c layoutCell) unmet(got clientCost, noise time.Duration) (problems []string) {
+	served := got.servedSince(c.fault.length + calmAfter + noise)
+	// A refused drain would cost the clients nothing.
+	if c.fault.name == "move" && served["d1"] > 0 {
+		problems = append(problems, fmt.Sprintf("d1 served %d new connections after the move", served["d1"]))
+	}
+	if c.fault.name == c.layout.recovers && time.Duration(served[""])*requestInterval > outageMargin+noise {
+		problems = append(problems, fmt.Sprintf("%d new connections failed after the network had returned", served[""]))
+	}
+	return problems
+}
+
+// play starts the fault at a fixed phase of the site's own advert timer, and returns the cost for each client.
+func (s *layoutSite) play() (costs []clientCost) {
+	time.Sleep(time.Until(s.ownedSince.Add(settleTime - 3*time.Second)))
+	var loads []*layoutLoad
+	for _, c := range s.layout.clients {
+		loads = append(loads, s.newLayoutLoad(c))
+	}
+	longestStall := testenv.WatchStalls()
+	s.awaitAdvert()
+	// Two seconds let the backup learn the connections, and are a multiple of every file's advert_int.
+	s.began = time.Now().Add(2*time.Second + phases[1])
+	for _, l := range loads {
+		l.start(s.began, s.fault.length)
+	}
+	s.sleepUntil(0)
+	s.fault.play(s)
+	s.sleepUntil(s.fault.length + expiryAfter)
+	s.expireNeighbours("gw", "client", "k1")
+	s.sleepUntil(s.fault.length + expiryAfter + time.Second)
+	s.expireNeighbours(pair...)
+	for _, l := range loads {
+		costs = append(costs, l.result())
+	}
+	s.late = max(s.late, longestStall())
+	return costs
+}
