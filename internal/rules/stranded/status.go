@@ -58,7 +58,7 @@ const (
 	Blocked      Cause = "blocked"       // the test packets do not arrive
 	NotEthernet  Cause = "not-ethernet"  // the VIP's interface has no MAC address
 	NoForwarding Cause = "no-forwarding" // the other director cannot set up its nftables rules
-	NotSilent    Cause = "not-silent"    // this host would go on answering ARP for the VIP
+	NotSilent    Cause = "not-silent"    // this host cannot set up the rule that keeps the VIP out of ARP
 	NotKept      Cause = "not-kept"      // this host cannot keep the VIP, or has no route from it
 	Unlisted     Cause = "unlisted"      // this host cannot list its connections
 	Unconfigured Cause = "unconfigured"  // the other director does not run drain_connections for the VIP

@@ -3,8 +3,10 @@ package releaser
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -12,40 +14,96 @@ import (
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/internal/conntable"
 	"quorate/node/host/internal/keptaddr"
-	"quorate/node/host/rtnetlink"
+	"quorate/node/host/internal/nft"
 )
 
-// keep performs stranded.Keep. It looks at the ARP settings each time, because another program may reset
-// them.
-func (r *Releaser) keep(a stranded.Keep) {
-	vip := a.VIP.Addr
-	networks, _ := rtnetlink.Networks() // the next beat looks again
-	isSilent := func() bool { return len(keptaddr.Missing(vip, a.VIP.Link, networks)) == 0 }
-	if !isSilent() {
-		silence(a.VIP.Link)
-	}
-	if !isSilent() {
-		_ = keptaddr.Remove(vip) // Unkeep tries again
-		r.step(stranded.NotKeeping{VIP: vip, Cause: stranded.NotSilent})
-		return
-	}
-	err := keptaddr.Add(vip, a.For+stranded.KeepMargin)
-	if err == nil {
-		err = anyRoute(vip, a.Clients)
-	}
-	if err != nil {
-		r.host.Log.Warn("cannot finish the connections to a VIP that has moved", "instance", a.VIP.Instance,
-			"vip", vip, "error", err)
-		r.step(stranded.NotKeeping{VIP: vip, Cause: stranded.NotKept})
-	}
+const (
+	// guardEvery is the longest time for which a kept address lacks its rule after "nft flush ruleset".
+	guardEvery = 10 * time.Millisecond
+	// askEvery and maxAsked keep askForKernel below the 15 ARP packets a second that switches allow.
+	askEvery, maxAsked = 250 * time.Millisecond, 2
+)
+
+// keeping is the state of the IPv4 VIPs that this host keeps.
+type keeping struct {
+	until   map[netip.Addr]time.Time // the end of each lifetime
+	due     <-chan time.Time         // nil without such a VIP
+	changes *nft.Changes
+	askedAt time.Time
 }
 
-// silence repairs the settings of the VIP's own interface, for which the vrrp worker would need some
-// seconds. The caller looks at the result.
-func silence(link string) {
-	_ = rtnetlink.Setting{Path: keptaddr.Sysctl(link, "arp_announce"), Value: "2"}.Set()
-	if !keptaddr.Ignores(link) {
-		_ = rtnetlink.Setting{Path: keptaddr.Sysctl(link, "arp_ignore"), Value: "1"}.Set() // as use_vmac needs it
+// keep performs stranded.Keep.
+func (r *Releaser) keep(a stranded.Keep) {
+	lifetime := a.For + stranded.KeepMargin
+	if a.VIP.Addr.Is4() {
+		r.beginGuard(a.VIP.Addr, lifetime)
+	}
+	err := keptaddr.Add(a.VIP.Addr, lifetime)
+	if err == nil {
+		_ = nft.EndSilenceOnAnnouncement(a.VIP.Addr, a.VIP.Link) // only a dead clusterd depends on it
+		err = anyRoute(a.VIP.Addr, a.Clients)
+	}
+	r.checkKept(a.VIP.Addr, err)
+}
+
+// checkKept ends the drain of a VIP after an error.
+func (r *Releaser) checkKept(vip netip.Addr, err error) {
+	if err == nil {
+		return
+	}
+	r.host.Log.Warn("cannot finish the connections to a VIP that has moved", "vip", vip, "error", err)
+	cause := stranded.NotKept
+	if errors.Is(err, keptaddr.ErrNotSilent) {
+		cause = stranded.NotSilent
+	}
+	r.step(stranded.NotKeeping{VIP: vip, Cause: cause})
+}
+
+func (r *Releaser) beginGuard(vip netip.Addr, lifetime time.Duration) {
+	k := &r.keeping
+	if k.changes == nil {
+		k.changes = nft.WatchChanges(r.ctx)
+	}
+	if k.due == nil {
+		k.until, k.due = map[netip.Addr]time.Time{}, time.Tick(guardEvery)
+	}
+	k.until[vip] = time.Now().Add(lifetime)
+}
+
+// guard repairs the rules of the kept addresses if any program has changed nftables. It reports whether it has
+// looked at them.
+func (r *Releaser) guard() bool {
+	k := &r.keeping
+	if len(k.until) == 0 {
+		k.due = nil
+		return false
+	}
+	if time.Since(k.askedAt) >= askEvery {
+		k.askedAt = time.Now()
+		go askForKernel(r.virtual)
+	}
+	if !k.changes.Happened() {
+		return false
+	}
+	for vip, until := range k.until {
+		r.checkKept(vip, keptaddr.Silence(vip, time.Until(until)))
+	}
+	return true
+}
+
+// askForKernel repeats the kernel's unanswered ARP requests from this host's own address. The rule of a kept
+// address turns them into probes, which proxy ARP ignores, or drops them in a user namespace.
+func askForKernel(virtual virtualAddrs) {
+	all, _ := netlink.NeighList(0, netlink.FAMILY_V4) // an interrupted dump has most entries
+	open := slices.DeleteFunc(all, func(n netlink.Neigh) bool { return n.State != netlink.NUD_INCOMPLETE })
+	rand.Shuffle(len(open), func(i, j int) { open[i], open[j] = open[j], open[i] }) // dead hosts must not crowd it out
+	p := newProber(virtual)
+	defer p.close()
+	for _, n := range open[:min(len(open), maxAsked)] {
+		addr, _ := netip.AddrFromSlice(n.IP)
+		if port := p.portOf(n.LinkIndex); port != nil {
+			p.request(target{port, addr.Unmap()})
+		}
 	}
 }
 
@@ -63,13 +121,11 @@ func anyRoute(vip netip.Addr, clients []netip.Addr) (err error) {
 
 // unkeep closes the connections while the address is still there, so that their resets can leave.
 func (r *Releaser) unkeep(a stranded.Unkeep, targets *conntable.Targets) {
-	remove := func() { r.remarks.failed(unkeeping, keptaddr.Remove(a.VIP.Addr)) }
-	if !a.Closes {
-		remove()
-		return
-	}
+	delete(r.keeping.until, a.VIP.Addr)
 	r.closing.Go(func() {
-		r.close(stranded.Services{a.VIP.Addr: a.VIP}, targets)
-		remove()
+		if a.Closes {
+			r.close(stranded.Services{a.VIP.Addr: a.VIP}, targets)
+		}
+		r.remarks.failed(unkeeping, keptaddr.Remove(a.VIP.Addr))
 	})
 }

@@ -45,9 +45,8 @@ type Releaser struct {
 	closing    sync.WaitGroup
 	remarks    remarks
 
-	drains       atomic.Pointer[[]stranded.Drain]
-	kernel       kernelTest
-	hasInspected atomic.Bool
+	drains            atomic.Pointer[[]stranded.Drain]
+	kernel, arpKernel kernelTest
 
 	// The rest belongs to the goroutine.
 	machine *stranded.Machine
@@ -59,6 +58,7 @@ type Releaser struct {
 	unlisten   context.CancelFunc
 	lastChange chan struct{} // see inOrder
 	deaf       virtualMACs   // that have their rule
+	keeping    keeping
 }
 
 type settings struct {
@@ -179,6 +179,10 @@ func (r *Releaser) run() {
 			if w, is := ev.(watched); is {
 				ev = w.current()
 			}
+		case <-r.keeping.due:
+			if !r.guard() {
+				continue
+			}
 		case <-timer.C:
 		}
 		if answers := r.wire.read(); len(answers) > 0 { // first, so that no client counts as silent
@@ -199,7 +203,6 @@ func (r *Releaser) configure(s settings) {
 	same := slices.Equal(addrs, r.site.Addrs())
 	r.settings = s
 	r.remarks.omitted(s.site)
-	r.hasInspected.Store(false)
 	if same {
 		return
 	}
