@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +16,6 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"quorate/config"
 	"quorate/internal/harness/lab"
 	"quorate/sim/netns"
 )
@@ -45,7 +45,7 @@ func newLayoutSite(t *testing.T, c layoutCell, kind daemonKind) *layoutSite {
 	if c.layout.ipv6 {
 		time.Sleep(3 * time.Second) // duplicate address detection
 	}
-	s.conf = s.write("keepalived.conf", c.layout.adapt(c.file.text(string(readFile(t, "../examples/nginx.conf")))))
+	s.writeFile()
 	if kind == kindCluster {
 		_, err := lab.Form(s.ctx, lab.FormOptions{Config: s.conf}, s.member("d1"), s.member("d2"))
 		s.check(err)
@@ -129,22 +129,17 @@ func (s *layoutSite) configure(d string) {
 	}
 }
 
-// keepalivedFile returns the path of a director's file, which lacks quorate's own keywords.
-func (s *layoutSite) keepalivedFile(d string) string {
-	if s.file.proxy == "" {
-		return s.conf
+// ownKeywords matches the example's cluster block and its built-in check. No fault makes that check fail, and
+// running curl in its place five times a second would load the machine.
+var ownKeywords = regexp.MustCompile(`(?ms)^(cluster|vrrp_script \w+) \{$.*?^\}$|track_script \{ \w+ \}`)
+
+func (s *layoutSite) writeFile() {
+	text := s.layout.adapt(s.file.text(string(readFile(s, "../examples/nginx.conf"))))
+	if s.kind == kindKeepalived && s.file.proxy != "" {
+		// With short intervals, quorate takes a real-time priority by itself.
+		text = "global_defs {\nvrrp_rt_priority 10\n}\n" + ownKeywords.ReplaceAllString(text, "")
 	}
-	src := config.Files{"k": string(readFile(s, s.conf))}
-	dir := filepath.Join(s.dir, d+"-scripts")
-	s.check(os.MkdirAll(dir, 0o755))
-	text, scripts, found := config.ForKeepalived("k", src, config.Options{ConfigID: d}, dir)
-	for path, script := range scripts {
-		s.check(os.WriteFile(path, []byte(script), 0o755))
-	}
-	if found.HasErrors() {
-		s.Fatal(found)
-	}
-	return s.write(d+".conf", text)
+	s.conf = s.write("keepalived.conf", text)
 }
 
 func (s *layoutSite) member(d string) lab.Director {
@@ -157,7 +152,7 @@ func (s *layoutSite) startDaemon(d string) {
 	if s.kind == kindCluster {
 		s.startClusterd(d)
 	} else {
-		s.keepalived(d, s.keepalivedFile(d))
+		s.keepalived(d, s.conf)
 	}
 }
 

@@ -76,9 +76,9 @@ var tagged = "ip link add link eth0 name vlan10 type vlan id 10\n" + onDevice("v
 var layouts = []layout{
 	{name: "flat"},
 	{name: "unicast", instances: oneInstance("eth0", usualVIP, unicastPeers)},
-	{name: "vrrp-net", cards: []string{secondSwitch}, director: viaGateway + secondAddress, members: "10.0.1",
+	{name: "vrrp-net", cards: []string{secondSwitch}, director: viaGateway + secondAddress,
 		instances: oneInstance("eth1", usualVIP+" dev eth0", "")},
-	{name: "crossover", cards: []string{secondSwitch}, director: viaGateway + secondAddress,
+	{name: "crossover", cards: []string{secondSwitch}, director: viaGateway + secondAddress, members: "10.0.1",
 		instances: oneInstance("eth1", usualVIP+" dev eth0 label eth0:1",
 			strings.ReplaceAll(unicastPeers, "192.168.2", "10.0.1")+"\ntrack_interface {\neth0\n}")},
 	{name: "sync-group", cards: []string{secondSwitch}, director: viaGateway + secondAddress, inner: innerAddress,
@@ -116,7 +116,8 @@ var layouts = []layout{
 			from 192.168.2.240/32 table 100 priority 1000
 			}`)},
 
-	{name: "two-cards", cards: []string{netns.FirstSwitch},
+	{name: "two-cards", cards: []string{netns.FirstSwitch}, director: viaGateway + secondAddress},
+	{name: "twin-cards", cards: []string{netns.FirstSwitch},
 		director: viaGateway + "ip address add 192.168.2.$((N-100))/24 dev eth1"},
 	{name: "bridge", director: "ip link add br0 type bridge; ip link set eth0 master br0\n" + onDevice("br0") + viaGateway,
 		instances: oneInstance("br0", usualVIP, "")},

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -37,10 +38,11 @@ func layoutCells() (cells []layoutCell) {
 	return cells
 }
 
+var layoutLogs = flag.Bool("layout-logs", false, "show the cluster's logs also for cells of TestLayouts that pass")
+
 var namesCells = regexp.MustCompile(`Layouts\$?/`)
 
-// On no ordinary network does a fault or a planned move cost quorate's clients more than keepalived's. The test
-// is not parallel, because the load of other labs would widen its margin.
+// On no ordinary network does a fault or a planned move cost quorate's clients more than keepalived's.
 func TestLayouts(t *testing.T) {
 	cells := layoutCells()
 	switch {
@@ -48,7 +50,7 @@ func TestLayouts(t *testing.T) {
 	case testenv.Soak():
 		cells = soakCells(cells)
 	default:
-		cells = sampleCells(cells, seed(t))
+		cells = sampleCells(t, cells)
 	}
 	playLayouts(t, cells)
 }
@@ -64,11 +66,16 @@ func soakCells(cells []layoutCell) (part []layoutCell) {
 	return part
 }
 
-// sampleCells returns one wave.
-func sampleCells(cells []layoutCell, seed uint64) []layoutCell {
+// sampleCells returns the same cells in every run, unless the environment has a seed.
+func sampleCells(t *testing.T, cells []layoutCell) []layoutCell {
+	const size = 4
+	var sample uint64
+	if os.Getenv(seedEnv) != "" {
+		sample = seed(t)
+	}
 	cells = slices.DeleteFunc(cells, func(c layoutCell) bool { return c.layout.inGuest })
-	shuffleCells(cells, seed)
-	return cells[:*waveSize]
+	shuffleCells(cells, sample)
+	return cells[:size]
 }
 
 func shuffleCells(cells []layoutCell, seed uint64) {
@@ -92,31 +99,24 @@ func TestLayoutRegressions(t *testing.T) {
 }
 
 func playLayouts(t *testing.T, cells []layoutCell) {
+	t.Parallel()
 	needLab(t)
-	testenv.Need(t, "keepalived", "nft", "nginx", "haproxy", "curl", "sysctl")
-	// A wave lasts as long as its longest fault.
-	slices.SortStableFunc(cells, func(a, b layoutCell) int { return int(a.fault.length - b.fault.length) })
-	w := newWave()
+	testenv.Need(t, "keepalived", "nft", "nginx", "haproxy", "sysctl")
 	for _, c := range cells {
-		if c.layout.inGuest {
-			t.Run(c.name(), func(t *testing.T) {
-				if inGuest(t) {
-					c.run(t, func() {}, func() {})
-				}
-			})
-			continue
-		}
-		w.add(t, c.name(), c.run)
-		if w.size == *waveSize {
-			w.run()
-			w = newWave()
-		}
+		t.Run(c.name(), func(t *testing.T) {
+			if !c.layout.inGuest {
+				t.Parallel()
+				occupy(t, inNamespaces, settleTime+c.fault.length+2*endAfter)
+			} else if !inGuest(t) {
+				return
+			}
+			c.run(t)
+		})
 	}
-	w.run()
 }
 
 // run plays the cell on a cluster and on keepalived at once, and compares their clients.
-func (c layoutCell) run(t *testing.T, ready, measured func()) {
+func (c layoutCell) run(t *testing.T) {
 	kinds := [...]daemonKind{kindCluster, kindKeepalived}
 	var sites [len(kinds)]*layoutSite
 	var costs [len(kinds)][]clientCost
@@ -131,12 +131,11 @@ func (c layoutCell) run(t *testing.T, ready, measured func()) {
 		}
 	}
 	each(func(i int) { sites[i] = newLayoutSite(t, c, kinds[i]) })
-	ready()
 	each(func(i int) { costs[i] = sites[i].play() })
-	measured()
 
 	noise := sites[0].late + sites[1].late
-	report := fmt.Sprintf("fault at %s, noise %v", sites[0].began.Format("15:04:05.000"), noise.Round(time.Millisecond))
+	report := fmt.Sprintf("%s at %s, noise %v", c.name(), sites[0].began.Format("15:04:05.000"),
+		noise.Round(time.Millisecond))
 	for i, client := range c.layout.clients {
 		got, ref := costs[0][i], costs[1][i]
 		report += fmt.Sprintf("\n%-6s quorate    %v\n%-6[1]s keepalived %[3]v", client.host, got, ref)
@@ -146,6 +145,9 @@ func (c layoutCell) run(t *testing.T, ready, measured func()) {
 		}
 	}
 	t.Log(report)
+	if *layoutLogs && !t.Failed() {
+		sites[0].showLogs()
+	}
 }
 
 // unmet lists what a cell demands whatever keepalived's clients get.
