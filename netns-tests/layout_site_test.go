@@ -136,8 +136,8 @@ var ownKeywords = regexp.MustCompile(`(?ms)^(cluster|vrrp_script \w+) \{$.*?^\}$
 func (s *layoutSite) writeFile() {
 	text := s.layout.adapt(s.file.text(string(readFile(s, "../examples/nginx.conf"))))
 	if s.kind == kindKeepalived && s.file.proxy != "" {
-		// With short intervals, quorate takes a real-time priority by itself.
-		text = "global_defs {\nvrrp_rt_priority 10\n}\n" + ownKeywords.ReplaceAllString(text, "")
+		// With short intervals quorate raises its own priority. keepalived must be told to.
+		text = "global_defs {\nvrrp_priority -20\n}\n" + ownKeywords.ReplaceAllString(text, "")
 	}
 	s.conf = s.write("keepalived.conf", text)
 }
