@@ -281,6 +281,11 @@ func TestDrainEnds(t *testing.T) {
 		stop := s.churn(localPort)
 		s.haveErrors(15*time.Second, old)
 		stop()
+		s.eventually(15*time.Second, "the address and its rule expire", func() string {
+			return s.run("d1", "ip -o address show dev lo | grep dynamic; nft list set arp quorate-kept."+
+				vip.String()+" silent | grep elements; true")
+		})
+		s.startDaemon("d1") // only a daemon can delete the empty tables
 		s.tidy()
 	})
 	t.Run("dead owner", func(t *testing.T) {
