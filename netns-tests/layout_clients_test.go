@@ -2,6 +2,7 @@ package netnstests
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorate/sim/netns"
@@ -83,6 +85,8 @@ type layoutLoad struct {
 	to   string
 	open []clientConn // the busy connections, then the idle ones
 
+	created time.Time
+	ended   atomic.Bool
 	running sync.WaitGroup
 	mu      sync.Mutex // guards attempts
 	clientCost
@@ -110,7 +114,7 @@ func (l *layoutLoad) connect() (c clientConn, director string, err error) {
 
 // newLayoutLoad opens the connections that precede the fault.
 func (s *layoutSite) newLayoutLoad(c layoutClient) *layoutLoad {
-	l := &layoutLoad{host: s.lab.Host(c.host), to: net.JoinHostPort(c.vip, "80")}
+	l := &layoutLoad{host: s.lab.Host(c.host), to: net.JoinHostPort(c.vip, "80"), created: time.Now()}
 	for range busyConns + idleConns {
 		s.eventually(5*time.Second, fmt.Sprintf("%s serves %s before the fault", s.kind, c.host), func() string {
 			conn, director, err := l.connect()
@@ -125,31 +129,40 @@ func (s *layoutSite) newLayoutLoad(c layoutClient) *layoutLoad {
 			return ""
 		})
 	}
-	s.Cleanup(l.running.Wait) // before the lab is closed
+	s.Cleanup(func() { // before the lab is closed
+		l.ended.Store(true)
+		l.running.Wait()
+	})
 	return l
 }
 
-// start sends traffic from now until endAfter has passed since the last step of a fault.
-func (l *layoutLoad) start(began time.Time, length time.Duration) {
-	calm, end := began.Add(length+calmAfter), began.Add(length+endAfter)
+// start begins the new and the busy connections.
+func (l *layoutLoad) start() {
 	l.running.Go(func() {
-		for ; time.Now().Before(end); nextRequestTick() {
-			l.running.Go(func() { l.attempt(time.Since(began)) })
+		for ; !l.ended.Load(); nextRequestTick() {
+			l.running.Go(l.attempt)
 		}
 	})
 	for i := range busyConns {
-		l.running.Go(func() { l.keepBusy(&l.busy[i], l.open[i], end) })
+		l.running.Go(func() { l.keepBusy(&l.busy[i], l.open[i]) })
+	}
+}
+
+// schedule sets the times of the idle and the later connections, and of the end.
+func (l *layoutLoad) schedule(began time.Time, length time.Duration) {
+	after := func(offset time.Duration, act func()) {
 		l.running.Go(func() {
-			time.Sleep(time.Until(calm))
-			l.keepBusy(&l.later[i], clientConn{}, end)
+			time.Sleep(time.Until(began.Add(offset)))
+			act()
 		})
 	}
 	for i, conn := range l.open[busyConns:] {
-		l.running.Go(func() {
-			time.Sleep(time.Until(began.Add((length + expiryAfter) * time.Duration(i+1) / idleConns)))
-			l.idle[i].use(conn)
-		})
+		after((length+expiryAfter)*time.Duration(i+1)/idleConns, func() { l.idle[i].use(conn) })
 	}
+	for i := range busyConns {
+		after(length+calmAfter, func() { l.keepBusy(&l.later[i], clientConn{}) })
+	}
+	after(length+endAfter, func() { l.ended.Store(true) })
 }
 
 // nextRequestTick is aligned, so that all clients share their wake-ups.
@@ -157,7 +170,8 @@ func nextRequestTick() {
 	time.Sleep(time.Until(time.Now().Truncate(requestInterval).Add(requestInterval)))
 }
 
-func (l *layoutLoad) attempt(at time.Duration) {
+func (l *layoutLoad) attempt() {
+	at := time.Since(l.created)
 	conn, director, err := l.connect()
 	if err == nil {
 		_ = conn.Close()
@@ -168,8 +182,8 @@ func (l *layoutLoad) attempt(at time.Duration) {
 }
 
 // keepBusy does not count failures to reconnect, because the attempts measure those.
-func (l *layoutLoad) keepBusy(cost *connCost, conn clientConn, end time.Time) {
-	for ; time.Now().Before(end); nextRequestTick() {
+func (l *layoutLoad) keepBusy(cost *connCost, conn clientConn) {
+	for ; !l.ended.Load(); nextRequestTick() {
 		if conn.Conn == nil {
 			conn, _, _ = l.connect()
 		} else if !cost.use(conn) {
@@ -193,9 +207,12 @@ func (c *connCost) use(conn clientConn) (ok bool) {
 	return err == nil
 }
 
-// result waits for the last request.
-func (l *layoutLoad) result() clientCost {
+// result waits for the last request, and dates the attempts from the start of the fault.
+func (l *layoutLoad) result(began time.Time) clientCost {
 	l.running.Wait()
-	slices.SortFunc(l.attempts, func(a, b attempt) int { return int(a.at - b.at) })
+	for i := range l.attempts {
+		l.attempts[i].at -= began.Sub(l.created)
+	}
+	slices.SortFunc(l.attempts, func(a, b attempt) int { return cmp.Compare(a.at, b.at) })
 	return l.clientCost
 }

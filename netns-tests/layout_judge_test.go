@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 )
 
@@ -25,6 +26,14 @@ func (c clientCost) outage() (d time.Duration) {
 	return d
 }
 
+// sent counts the attempts since the start of the fault.
+func (c clientCost) sent() (n int) {
+	for _, count := range c.servedSince(0) {
+		n += count
+	}
+	return n
+}
+
 // servedSince counts the attempts from a time on by the director that answered, with "" for none.
 func (c clientCost) servedSince(since time.Duration) map[string]int {
 	count := map[string]int{}
@@ -41,7 +50,7 @@ func (c clientCost) servedSince(since time.Duration) map[string]int {
 func (c clientCost) worseThan(ref clientCost, noise time.Duration) (problems []string) {
 	margin := outageMargin + noise
 	// An attempt that the test was too late to make might have failed too.
-	unsent := time.Duration(max(0, len(c.attempts)-len(ref.attempts))) * requestInterval
+	unsent := time.Duration(max(0, c.sent()-ref.sent())) * requestInterval
 	if c.outage() > ref.outage()+unsent+margin {
 		problems = append(problems, fmt.Sprintf("new connections failed for %v, keepalived's for %v (margin %v)",
 			c.outage(), ref.outage(), (unsent+margin).Round(time.Millisecond)))
@@ -102,4 +111,36 @@ func (c clientCost) String() string {
 		}
 	}
 	return b.String()
+}
+
+func TestLayoutJudge(t *testing.T) {
+	const ms = time.Millisecond
+	// takeover is the cost of a power loss, with the given outage and the given wait of one idle connection.
+	takeover := func(outage, wait time.Duration) (c clientCost) {
+		for at := time.Duration(0); at < endAfter; at += requestInterval {
+			c.attempts = append(c.attempts, attempt{at, either(at < outage, "", "d2")})
+		}
+		c.idle[3] = connCost{1, wait}
+		return c
+	}
+	ref := takeover(3200*ms, 3350*ms)
+	broken := ref
+	broken.later[0].failed = 1
+	for _, c := range []struct {
+		name  string
+		cost  clientCost
+		noise time.Duration
+		worse bool
+	}{
+		{"the same", ref, 0, false},
+		{"one more retransmission", takeover(3400*ms, 6800*ms), 0, false},
+		{"a longer outage", takeover(3700*ms, 3350*ms), 0, true},
+		{"a longer outage during a stall", takeover(3700*ms, 3350*ms), 300 * ms, false},
+		{"a connection that hangs", takeover(3200*ms, hangTimeout), 300 * ms, true},
+		{"a later reset", broken, time.Second, true},
+	} {
+		if problems := c.cost.worseThan(ref, c.noise); (len(problems) > 0) != c.worse {
+			t.Errorf("%s: problems %q, want some: %v", c.name, problems, c.worse)
+		}
+	}
 }

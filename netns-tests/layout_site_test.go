@@ -183,7 +183,8 @@ type layoutFault struct {
 	name   string
 	length time.Duration
 	play   func(s *layoutSite)
-	on     []string // the layouts that get it; the default is all
+	order  func(s *layoutSite) // for an event that a command causes; it returns when the event begins
+	on     []string            // the layouts that get it; the default is all
 }
 
 const (
@@ -195,7 +196,7 @@ const (
 )
 
 var layoutFaults = []layoutFault{
-	{name: "none", play: func(*layoutSite) {}},
+	{name: "none"},
 	{name: "power", play: func(s *layoutSite) { s.powerOff("d1") }},
 	{name: "reboot-backup", length: downTime + spanningTree, play: func(s *layoutSite) { s.reboot("d2") }},
 	{name: "reboot-owner", length: downTime + spanningTree, play: func(s *layoutSite) { s.reboot("d1") }},
@@ -209,7 +210,7 @@ var layoutFaults = []layoutFault{
 		s.step(downTime, s.forwarding("d1", true))
 		s.step(downTime, func() error { return s.lab.Host("d1").Kill(unix.SIGCONT) })
 	}},
-	{name: "move", play: (*layoutSite).move},
+	{name: "move", order: (*layoutSite).move},
 	// The owner's switch fails. The gateway was on it too, and returns on another port.
 	{name: "switch", length: switchOutage, on: []string{"flat", "long-arp"}, play: func(s *layoutSite) {
 		s.step(0, s.forwarding("gw", false))
@@ -259,14 +260,23 @@ func (s *layoutSite) reboot(d string) {
 	s.step(downTime+spanningTree, s.forwarding(d, true, netns.FirstSwitch))
 }
 
-// move takes d1 out of service in the least disruptive way that its daemon offers.
+// move takes d1 out of service in the least disruptive way that its daemon offers, and waits until d2 has the VIP.
 func (s *layoutSite) move() {
 	if s.kind == kindKeepalived {
 		s.signal(termSignal, s.running("d1", "keepalived")[0])
-		return
+	} else {
+		// The command runs until the last connection has ended. Its output goes to the director's log.
+		s.start("d1", s.director("d1").Clusterctl, "--socket", s.socket("d1"), "drain", "d1", "--yes")
 	}
-	// The command runs until the last connection has ended. Its output goes to the director's log.
-	s.start("d1", s.director("d1").Clusterctl, "--socket", s.socket("d1"), "drain", "d1", "--yes")
+	isVIP := func(a net.Addr) bool { return strings.HasPrefix(a.String(), s.layout.clients[0].vip+"/") }
+	s.eventually(10*time.Second, fmt.Sprint(s.kind, " moves the VIP"), func() string {
+		var all []net.Addr
+		err := s.lab.Host("d2").Do(func() (err error) {
+			all, err = net.InterfaceAddrs()
+			return err
+		})
+		return either(slices.ContainsFunc(all, isVIP), "", fmt.Sprint("d2 has ", all, ", error ", err))
+	})
 }
 
 // expireNeighbours makes hosts resolve their neighbours again, as they do every minute or so.

@@ -72,6 +72,9 @@ func nearAndFar(vip string) []layoutClient { return []layoutClient{{"client", vi
 
 var tagged = "ip link add link eth0 name vlan10 type vlan id 10\n" + onDevice("vlan10")
 
+// guestFiles are few, because a cell in a guest takes a whole CPU. A guest has no nftables, and so cannot drain.
+var guestFiles = regexp.MustCompile("^(plain|nopreempt)/|nginx/move")
+
 // layouts is the table. No name is part of another, so that -run selects one without anchors.
 var layouts = []layout{
 	{name: "flat"},
@@ -121,12 +124,13 @@ var layouts = []layout{
 		director: viaGateway + "ip address add 192.168.2.$((N-100))/24 dev eth1"},
 	{name: "bridge", director: "ip link add br0 type bridge; ip link set eth0 master br0\n" + onDevice("br0") + viaGateway,
 		instances: oneInstance("br0", usualVIP, "")},
-	{name: "bond", inGuest: true, cards: []string{netns.FirstSwitch}, instances: oneInstance("bond1", usualVIP, ""),
+	{name: "bond", inGuest: true, only: guestFiles, cards: []string{netns.FirstSwitch},
+		instances: oneInstance("bond1", usualVIP, ""),
 		director: `ip link add bond1 type bond mode active-backup miimon 100
 			for card in eth0 eth1; do ip link set $card down; ip link set $card master bond1; done
 			` + onDevice("bond1") + viaGateway},
-	{name: "vlan", inGuest: true, director: tagged + viaGateway, client: tagged + viaGateway, gateway: tagged,
-		instances: oneInstance("vlan10", usualVIP, "")},
+	{name: "vlan", inGuest: true, only: guestFiles, director: tagged + viaGateway, client: tagged + viaGateway,
+		gateway: tagged, instances: oneInstance("vlan10", usualVIP, "")},
 	{name: "no-gateway", noGateway: true, director: ":", client: ":", clients: []layoutClient{{"client", "192.168.2.240"}}},
 	{name: "long-arp", keepsARP: true, recovers: "switch", clients: []layoutClient{{"far", "192.168.2.240"}},
 		gateway: `cd /proc/sys/net/ipv4/neigh/eth0
@@ -142,7 +146,6 @@ var layouts = []layout{
 		type filter hook input priority 0; policy drop
 		ct state invalid drop; ct state established,related accept
 		iif lo accept; meta l4proto { icmp, 112 } accept; tcp dport { 80, ` + clusterPort + ` } accept
-		udp dport ` + clusterPort + ` accept
 		}; }'`},
 	{name: "syn-cookies", director: viaGateway + "sysctl -w net.ipv4.tcp_syncookies=2"},
 	{name: "docker", director: viaGateway + `sysctl -w net.ipv4.ip_forward=1

@@ -153,7 +153,6 @@ func (c layoutCell) run(t *testing.T) {
 // unmet lists what a cell demands whatever keepalived's clients get.
 func (c layoutCell) unmet(got clientCost, noise time.Duration) (problems []string) {
 	served := got.servedSince(c.fault.length + calmAfter + noise)
-	// A refused drain would cost the clients nothing.
 	if c.fault.name == "move" && served["d1"] > 0 {
 		problems = append(problems, fmt.Sprintf("d1 served %d new connections after the move", served["d1"]))
 	}
@@ -175,16 +174,25 @@ func (s *layoutSite) play() (costs []clientCost) {
 	// Two seconds let the backup learn the connections, and are a multiple of every file's advert_int.
 	s.began = time.Now().Add(2*time.Second + phases[1])
 	for _, l := range loads {
-		l.start(s.began, s.fault.length)
+		l.start()
 	}
 	s.sleepUntil(0)
-	s.fault.play(s)
+	if s.fault.order != nil {
+		s.fault.order(s)
+		s.began = time.Now()
+	}
+	for _, l := range loads {
+		l.schedule(s.began, s.fault.length)
+	}
+	if s.fault.play != nil {
+		s.fault.play(s)
+	}
 	s.sleepUntil(s.fault.length + expiryAfter)
 	s.expireNeighbours("gw", "client", "k1")
 	s.sleepUntil(s.fault.length + expiryAfter + time.Second)
 	s.expireNeighbours(pair...)
 	for _, l := range loads {
-		costs = append(costs, l.result())
+		costs = append(costs, l.result(s.began))
 	}
 	s.late = max(s.late, longestStall())
 	return costs
