@@ -37,7 +37,7 @@ const (
 
 // clientConn is a keep-alive connection.
 type clientConn struct {
-	net.Conn
+	*net.TCPConn
 	responses *bufio.Reader
 }
 
@@ -75,7 +75,7 @@ type connCost struct {
 type clientCost struct {
 	attempts []attempt
 	busy     [busyConns]connCost // send all the time, and reconnect after an error
-	idle     [idleConns]connCost // opened before the fault; each sends once, at its own time
+	idle     [idleConns]connCost // opened before the fault; each sends at its own time, and again at the end
 	later    [busyConns]connCost // busy connections that are opened when calm has returned
 }
 
@@ -95,15 +95,18 @@ type layoutLoad struct {
 // connect opens a connection and makes one request.
 func (l *layoutLoad) connect() (c clientConn, director string, err error) {
 	deadline := time.Now().Add(newTimeout)
+	var conn net.Conn
 	err = l.host.Do(func() (err error) {
-		c.Conn, err = (&net.Dialer{Deadline: deadline, KeepAlive: -1}).Dial("tcp", l.to)
+		conn, err = (&net.Dialer{Deadline: deadline, KeepAlive: -1}).Dial("tcp", l.to)
 		return err
 	})
 	if err != nil {
 		return clientConn{}, "", err
 	}
-	_ = c.Conn.(*net.TCPConn).SetLinger(0) // a closed connection must not go on sending
-	c.responses = bufio.NewReader(c.Conn)
+	c = clientConn{conn.(*net.TCPConn), bufio.NewReader(conn)}
+	_ = c.SetLinger(0) // a closed connection must not go on sending
+	// use turns the probes on.
+	_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Idle: time.Second, Interval: time.Second, Count: 20})
 	director, err = c.request(deadline)
 	if err != nil {
 		_ = c.Close()
@@ -156,8 +159,9 @@ func (l *layoutLoad) schedule(began time.Time, length time.Duration) {
 			act()
 		})
 	}
+	again := began.Add(length + endAfter - time.Second)
 	for i, conn := range l.open[busyConns:] {
-		after((length+expiryAfter)*time.Duration(i+1)/idleConns, func() { l.idle[i].use(conn) })
+		after((length+expiryAfter)*time.Duration(i+1)/idleConns, func() { l.useTwice(&l.idle[i], conn, again) })
 	}
 	for i := range busyConns {
 		after(length+calmAfter, func() { l.keepBusy(&l.later[i], clientConn{}) })
@@ -184,19 +188,38 @@ func (l *layoutLoad) attempt() {
 // keepBusy does not count failures to reconnect, because the attempts measure those.
 func (l *layoutLoad) keepBusy(cost *connCost, conn clientConn) {
 	for ; !l.ended.Load(); nextRequestTick() {
-		if conn.Conn == nil {
+		if conn.TCPConn == nil {
 			conn, _, _ = l.connect()
 		} else if !cost.use(conn) {
 			conn = clientConn{}
 		}
 	}
-	if conn.Conn != nil {
+	if conn.TCPConn != nil {
+		_ = conn.Close()
+	}
+}
+
+// useTwice reconnects after an error. Otherwise only connections to the first owner would count, and a second move
+// back to it would seem to cost nothing.
+func (l *layoutLoad) useTwice(cost *connCost, conn clientConn, again time.Time) {
+	if !cost.use(conn) {
+		for conn = (clientConn{}); conn.TCPConn == nil && time.Now().Before(again); nextRequestTick() {
+			conn, _, _ = l.connect()
+		}
+	}
+	if conn.TCPConn != nil {
+		time.Sleep(time.Until(again))
+		cost.use(conn)
 		_ = conn.Close()
 	}
 }
 
 // use makes a request, and closes the connection if that fails.
 func (c *connCost) use(conn clientConn) (ok bool) {
+	// If a fault falls between the ACK of a request and its response, the client has nothing to retransmit. Probes
+	// keep that chance from deciding a trial.
+	_ = conn.SetKeepAlive(true)
+	defer conn.SetKeepAlive(false)
 	sent := time.Now()
 	_, err := conn.request(sent.Add(hangTimeout))
 	c.longest = max(c.longest, time.Since(sent))
