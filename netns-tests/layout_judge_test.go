@@ -26,12 +26,12 @@ func (c clientCost) outage() (d time.Duration) {
 	return d
 }
 
-// sent counts the attempts since the start of the fault.
-func (c clientCost) sent() (n int) {
-	for _, count := range c.servedSince(0) {
-		n += count
+// skipped is the time in which the test was too late to make its attempts.
+func (c clientCost) skipped() (d time.Duration) {
+	for i := 1; i < len(c.attempts); i++ {
+		d += max(0, (c.attempts[i].at-c.attempts[i-1].at).Truncate(requestInterval)-requestInterval)
 	}
-	return n
+	return d
 }
 
 // servedSince counts the attempts from a time on by the director that answered, with "" for none.
@@ -49,11 +49,11 @@ func (c clientCost) servedSince(since time.Duration) map[string]int {
 // itself, which never counts against quorate.
 func (c clientCost) worseThan(ref clientCost, noise time.Duration) (problems []string) {
 	margin := outageMargin + noise
-	// An attempt that the test was too late to make might have failed too.
-	unsent := time.Duration(max(0, c.sent()-ref.sent())) * requestInterval
-	if c.outage() > ref.outage()+unsent+margin {
+	// Every stall, not only the longest, can make quorate's attempts time out or hide failures of keepalived's.
+	stalls := c.skipped() + ref.skipped()
+	if c.outage() > ref.outage()+stalls+margin {
 		problems = append(problems, fmt.Sprintf("new connections failed for %v, keepalived's for %v (margin %v)",
-			c.outage(), ref.outage(), (unsent+margin).Round(time.Millisecond)))
+			c.outage(), ref.outage(), (stalls+margin).Round(time.Millisecond)))
 	}
 	// While the VIP is away for a time, chance decides whether an idle connection sends at either end of it.
 	chance := min(2, failures(ref.idle[:]))
@@ -74,7 +74,8 @@ func worseConns(kind string, conns, ref []connCost, chance int, margin time.Dura
 		// An outage that is longer by the margin can make a request wait for its next retransmission.
 		limit := 2*(refWaits[i]+margin) + firstRetransmission
 		if wait > limit {
-			return append(problems, fmt.Sprintf("%s connections waited %v, keepalived's %v", kind, sortedWaits(conns), refWaits))
+			return append(problems, fmt.Sprintf("%s connections waited %v, keepalived's %v",
+				kind, sortedWaits(conns), refWaits))
 		}
 	}
 	return problems
@@ -102,7 +103,8 @@ func (c clientCost) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "new %4.1fs", c.outage().Seconds())
 	for i, conns := range [][]connCost{c.busy[:], c.idle[:], c.later[:]} {
-		fmt.Fprintf(&b, " | %s %2d %.1fs", []string{"busy", "idle", "later"}[i], failures(conns), sortedWaits(conns)[0].Seconds())
+		fmt.Fprintf(&b, " | %s %2d %.1fs", []string{"busy", "idle", "later"}[i],
+			failures(conns), sortedWaits(conns)[0].Seconds())
 	}
 	b.WriteString(" |")
 	for i, a := range c.attempts {

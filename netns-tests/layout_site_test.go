@@ -75,8 +75,8 @@ func (s *layoutSite) addNeighbours() {
 	if !l.noGateway {
 		gw := s.addHost("gw", addresses["gw"])
 		s.check(s.addHost("far", "203.0.113.10").PlugInto(gw))
-		s.runScript("gw", "sysctl -w net.ipv4.ip_forward=1; ip link set far up; ip address add 203.0.113.1/24 dev far\n"+
-			l.gateway)
+		s.runScript("gw", "sysctl -w net.ipv4.ip_forward=1; ip link set far up\n"+
+			"ip address add 203.0.113.1/24 dev far\n"+l.gateway)
 		s.runScript("far", "ip route add default via 203.0.113.1\n"+
 			either(l.ipv6, "ip address add fd03::10/64 dev eth0 nodad; ip route add default via fd03::1", ""))
 	}
@@ -120,7 +120,8 @@ func (s *layoutSite) configure(d string) {
 		conf := strings.Replace(fmt.Sprintf(nginxConf, d), "listen 80;", "listen [::]:80 ipv6only=off;", 1)
 		if s.layout.relays {
 			s.webOn(d, 8080)
-			conf = strings.NewReplacer("server {", "upstream app { server [fd02::210]:8080; server [fd02::211]:8080; }\nserver {",
+			const upstream = "upstream app { server [fd02::210]:8080; server [fd02::211]:8080; }\n"
+			conf = strings.NewReplacer("server {", upstream+"server {",
 				"return 200", "proxy_pass http://app; proxy_set_body").Replace(conf)
 		}
 		dir := filepath.Join(s.dir, d+"-nginx")

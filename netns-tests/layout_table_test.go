@@ -61,7 +61,8 @@ const (
 
 // onDevice moves a host's address from eth0 to a device that the script has just made.
 func onDevice(device string) string {
-	return fmt.Sprintf("ip address flush dev eth0; ip link set %s up; ip address add 192.168.2.$N/24 dev %[1]s\n", device)
+	return "ip address flush dev eth0; ip link set " + device + " up\n" +
+		"ip address add 192.168.2.$N/24 dev " + device + "\n"
 }
 
 func oneInstance(device, address, lines string) []layoutInstance {
@@ -122,8 +123,8 @@ var layouts = []layout{
 	{name: "two-cards", cards: []string{netns.FirstSwitch}, director: viaGateway + secondAddress},
 	{name: "twin-cards", cards: []string{netns.FirstSwitch},
 		director: viaGateway + "ip address add 192.168.2.$((N-100))/24 dev eth1"},
-	{name: "bridge", director: "ip link add br0 type bridge; ip link set eth0 master br0\n" + onDevice("br0") + viaGateway,
-		instances: oneInstance("br0", usualVIP, "")},
+	{name: "bridge", instances: oneInstance("br0", usualVIP, ""),
+		director: "ip link add br0 type bridge; ip link set eth0 master br0\n" + onDevice("br0") + viaGateway},
 	{name: "bond", inGuest: true, only: guestFiles, cards: []string{netns.FirstSwitch},
 		instances: oneInstance("bond1", usualVIP, ""),
 		director: `ip link add bond1 type bond mode active-backup miimon 100
@@ -131,7 +132,8 @@ var layouts = []layout{
 			` + onDevice("bond1") + viaGateway},
 	{name: "vlan", inGuest: true, only: guestFiles, director: tagged + viaGateway, client: tagged + viaGateway,
 		gateway: tagged, instances: oneInstance("vlan10", usualVIP, "")},
-	{name: "no-gateway", noGateway: true, director: ":", client: ":", clients: []layoutClient{{"client", "192.168.2.240"}}},
+	{name: "no-gateway", noGateway: true, director: ":", client: ":",
+		clients: []layoutClient{{"client", "192.168.2.240"}}},
 	{name: "long-arp", keepsARP: true, recovers: "switch", clients: []layoutClient{{"far", "192.168.2.240"}},
 		gateway: `cd /proc/sys/net/ipv4/neigh/eth0
 			echo 14400000 >base_reachable_time_ms; echo 14400 >delay_first_probe_time`},

@@ -91,7 +91,8 @@ var regressedCells = []string{
 
 // The cells that have failed once do not wait for a sample to take them.
 func TestLayoutRegressions(t *testing.T) {
-	cells := slices.DeleteFunc(layoutCells(), func(c layoutCell) bool { return !slices.Contains(regressedCells, c.name()) })
+	other := func(c layoutCell) bool { return !slices.Contains(regressedCells, c.name()) }
+	cells := slices.DeleteFunc(layoutCells(), other)
 	if len(cells) != len(regressedCells) {
 		t.Fatalf("the table has only %d of the cells %v", len(cells), regressedCells)
 	}
