@@ -232,9 +232,6 @@ func (i *instance) evaluate(e *Elector) {
 		inherited := len(i.host.state.Held()) > 0
 		i.started = true
 		i.updateMembers(e)
-		if adopt && i.start.owned != nil && i.start.owned.Isolated > 0 {
-			i.resumeIsolation(e, i.start.owned.Isolated)
-		}
 		i.react(e, nil)
 		start.Faulty, start.Forbidden = len(i.faults) > 0, i.m.Limits().Forbid != ""
 		start.GroupMaster = i.group != nil && i.group.othersMaster(i)
@@ -385,7 +382,7 @@ func (i *instance) tick(e *Elector, due time.Duration, advertsRead bool) {
 	e.applyFindings()
 	if advertsRead {
 		i.peers.Tick(e.now)
-		i.checkOverdue(e)
+		i.checkLink(e)
 	}
 	i.step(e, vrrp.Tick{})
 }
@@ -402,7 +399,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		}
 		e.leaseFence.stale = e.leaseFence.stale || i.fence.armed
 		i.sentAdvert(e)
-		i.checkRoutinely(e)
+		i.seekOtherOwner(e)
 		e.emit(event.SendAdvert{Interface: i.cfg.Interface.V, Packet: a.Packet, MAC: i.advertMAC(a.Packet)})
 		i.suppressForeign(e) // also after priority 0, or a foreign router would take over
 		if a.Packet.Proto == vrrp.ProtocolAH {
@@ -415,6 +412,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		if !i.start.adopting && len(i.host.state.Held()) == 0 {
 			i.suppressResets(e, event.SuppressResets{For: quietAfterTakeover})
 			i.expectFinisher(e)
+			i.watchGateways(e)
 		}
 		i.acquire(e)
 		e.fence.changed = true

@@ -22,7 +22,6 @@ import (
 	"quorate/node/host/internal/fencing"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/neigh"
-	"quorate/node/host/internal/neighbour"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/report"
 	"quorate/node/host/internal/resets"
@@ -97,7 +96,6 @@ type worker struct {
 	notifiers  *loop.Notifiers
 	snmp       loop.SNMP
 	cleared    keepalived.Cleared
-	neighbours neighbour.Caller
 }
 
 func newWorker(cfg Config) *worker {
