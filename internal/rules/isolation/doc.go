@@ -4,8 +4,8 @@
 // to the higher priority at once. So a MASTER that has heard nobody advertises a low priority, and yields to the
 // director that has served. It holds the VIP meanwhile, because it may be the only one left.
 //
-// Any IP or ARP packet on the interface ends the silence, and so does a packet for a VIP on any other. The [Monitor]
-// sends ARP requests or neighbour solicitations only to provoke one:
+// An advert, ARP or unicast on the interface ends the silence, and so does a packet for a VIP on any other. The
+// [Monitor] sends ARP requests or neighbour solicitations only to provoke one:
 //
 //	Connected   the interface is not watched
 //	Doubted     after Check; a packet leads back, and a while without one to Silent

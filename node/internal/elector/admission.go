@@ -170,7 +170,7 @@ func (i *instance) receive(e *Elector, p vrrp.Packet) {
 	if i.rx.refused == before.refused && i.rx.foreign == before.foreign {
 		i.metMaster(e)
 		i.breakTie(e, p.Src, priority)
-		i.expectReturn(e)
+		i.expectReturn(e, priority)
 		i.hearOwner(e, p)
 		i.updateDue(e)
 	}

@@ -150,11 +150,12 @@ func (i *instance) breakTie(e *Elector, src netip.Addr, advertised uint8) {
 	}
 }
 
-// expectReturn has a MASTER announce once more after the advert of an isolated one. Until that one has
-// removed the VIPs, its packets can undo the first announcement.
-func (i *instance) expectReturn(e *Elector) {
+// expectReturn has a MASTER announce once more after the advert of an isolated or drained one. Until that one
+// has removed the VIPs, its packets can undo the first announcement.
+func (i *instance) expectReturn(e *Elector, priority uint8) {
 	const removal = 250 * time.Millisecond
-	if i.m.State() == vrrp.Master && i.rx.isolated {
+	isLow := priority != vrrp.PriorityStop && priority <= isolation.Incumbent
+	if i.m.State() == vrrp.Master && i.isolated.watched && isLow {
 		i.second.announceAt, i.second.afterReturn = e.now+removal, true
 	}
 }

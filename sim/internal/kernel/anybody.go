@@ -39,6 +39,9 @@ func (k *Kernel) Await(n *NIC, vips []netip.Addr, wait time.Duration, heard func
 }
 
 func (k *Kernel) inputListeners(n *NIC, f *wire.Frame) {
+	if f.Dst != n.MAC && f.Dst != wire.Broadcast {
+		return
+	}
 	waiting := k.listeners
 	k.listeners = nil
 	for _, l := range waiting {

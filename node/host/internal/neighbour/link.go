@@ -74,15 +74,14 @@ func (l Link) Listen(vips []netip.Addr, wait time.Duration, provoke, heard func(
 	}
 }
 
-// filter passes the packets of Listen. A blocked switch port still sends others, such as BPDUs and LLDP. A VIP is
-// recognized by its last four bytes.
+// filter passes the packets of Listen. A blocked switch port still sends multicast, such as BPDUs, LLDP and a
+// hypervisor's MLD reports. A VIP is recognized by its last four bytes.
 func (l Link) filter(vips []netip.Addr) []bpf.Instruction {
 	const lastOfIPv4, lastOfIPv6 = 16, 36 // in the destination address
 	pass, drop := bpf.RetConstant{Val: 1}, bpf.RetConstant{}
 	program := []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtType},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.PACKET_OUTGOING, SkipTrue: 7},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.PACKET_LOOPBACK, SkipTrue: 6},
+		bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: unix.PACKET_BROADCAST, SkipTrue: 6}, // only PACKET_HOST is less
 		bpf.LoadExtension{Num: bpf.ExtLinkLayerType},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.ARPHRD_LOOPBACK, SkipTrue: 4},
 		bpf.LoadExtension{Num: bpf.ExtProto},
