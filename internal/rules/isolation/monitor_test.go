@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"quorate/vrrp"
 )
 
 var director = netip.MustParseAddr("10.0.0.2")
@@ -121,6 +123,32 @@ func TestImmediate(t *testing.T) {
 	} {
 		if got := Immediate(tt.all); got != tt.want {
 			t.Errorf("Immediate(%v) = %v", tt.all, got)
+		}
+	}
+}
+
+func TestMistakable(t *testing.T) {
+	track := func(kind vrrp.TrackKind, weights ...int) (list []vrrp.Tracked) {
+		for _, w := range weights {
+			list = append(list, vrrp.Tracked{Tracker: vrrp.NewTracker(vrrp.TrackerConfig{Kind: kind}), Weight: w})
+		}
+		return list
+	}
+	for _, tt := range []struct {
+		priority uint8
+		tracks   []vrrp.Tracked
+		want     bool
+	}{
+		{100, nil, false},
+		{3, nil, true},
+		{100, track(vrrp.TrackScript, -100), false},
+		{100, track(vrrp.TrackScript, -98), true},
+		{100, track(vrrp.TrackScript, -60, 5, -42), true},
+		{100, track(vrrp.TrackFile, 0), false},
+		{100, track(vrrp.TrackFile, 1), true},
+	} {
+		if got := Mistakable(tt.priority, tt.tracks); got != tt.want {
+			t.Errorf("priority %d with %+v: got %v", tt.priority, tt.tracks, got)
 		}
 	}
 }
