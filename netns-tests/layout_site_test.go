@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/internal/harness/lab"
+	"quorate/internal/rules/isolation"
 	"quorate/sim/netns"
 )
 
@@ -212,8 +213,9 @@ var layoutFaults = []layoutFault{
 		s.step(downTime, func() error { return s.lab.Host("d1").Kill(unix.SIGCONT) })
 	}},
 	{name: "move", order: (*layoutSite).move},
-	// The owner's switch fails. The gateway was on it too, and returns on another port.
-	{name: "switch", length: switchOutage, on: []string{"flat", "long-arp"}, play: func(s *layoutSite) {
+	// The owner's switch fails. The gateway was on it too, and returns on another port. The new owner then waits
+	// for the port of another owner to open.
+	{name: "switch", length: switchOutage + isolation.MeetingTime, on: []string{"flat", "long-arp"}, play: func(s *layoutSite) {
 		s.step(0, s.forwarding("gw", false))
 		s.step(0, s.forwarding("d1", false))
 		s.check(s.lab.Host("d1").Link(false))

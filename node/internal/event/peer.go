@@ -131,6 +131,8 @@ type PeerReply struct {
 	Hears bool          `json:"hears,omitempty"`
 	Age   time.Duration `json:"age,omitempty"`  // of the last advert that it received, or sent as master
 	Owns  bool          `json:"owns,omitempty"` // it is the master in question
+	// Mute comes with Owns, and says that its kernel refuses to send its adverts.
+	Mute bool `json:"mute,omitempty"`
 	// Resigns says that it is drained. Older releases set it only with Owns.
 	Resigns bool `json:"resigns,omitempty"`
 	// Owner and Priority are its own if it is another master. Priority is also set with Owns. A backup
