@@ -195,8 +195,11 @@ func silenceEndsForKeepalived(t *testing.T) {
 	s.ownsAgain()
 	s.leaves("d2")
 	probe := "nft 'table netdev t { chain c { type filter hook egress device absent priority 0; }; }' 2>&1; true"
-	if refusal := s.run("k1", probe); refusal != "" {
-		s.Skipf("before Linux 6.16, the rule lasts until the deadline: %s", refusal)
+	if s.run("k1", probe) != "" { // before Linux 6.16, the administrator has to end the rule
+		const first = "ip address del"
+		_, remedy, _ := strings.Cut(s.tryCtl("d1", "doctor").out, first)
+		remedy, _, _ = strings.Cut(remedy, "\n")
+		s.run("d1", first+remedy)
 	}
 	s.answersARP()
 }
