@@ -169,7 +169,7 @@ func silenceEndsWithoutChecker(t *testing.T) {
 	old, _ := s.beginDrain()
 	checker := s.worker("d1", "checker", nil)
 	s.signal(syscall.SIGSTOP, checker)
-	s.run("d1", "nft delete table netdev quorate-kept."+vip.String()+"; true") // as on an older kernel
+	s.run("d1", "nft delete table netdev quorate-kept; true") // as on an older kernel
 	s.ctl("d2", "undrain", "d1")
 	s.ownsAgain()
 	s.eventually(time.Second, "the rule is gone", func() string {

@@ -134,7 +134,8 @@ func awaitRoute(a netip.Addr) {
 func Remove(a netip.Addr) error {
 	err := removeAddress(a)
 	if err == nil && slices.Contains(nft.SilencedVIPs(), a) {
-		return nft.UnsilenceARP(a)
+		err = nft.UnsilenceARP(a)
+		nft.RemoveIdleWatch()
 	}
 	return err
 }
@@ -153,6 +154,7 @@ func RemoveIdleRules() {
 			_ = nft.UnsilenceARP(a) // the next call tries again
 		}
 	}
+	nft.RemoveIdleWatch()
 }
 
 func removeAddress(a netip.Addr) error {

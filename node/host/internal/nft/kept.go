@@ -3,6 +3,7 @@ package nft
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,21 +16,26 @@ import (
 )
 
 // Every interface answers ARP for an address on lo, and names it as the sender of its requests. So a former
-// owner has two tables for each IPv4 VIP that it keeps there. Neighbour discovery needs none.
+// owner has an arp table for each IPv4 VIP that it keeps there. While the VIP is in the set "silent", the table
+// drops the replies, and turns the requests into probes (RFC 5227). Neighbour discovery needs no rule.
 //
-//	arp     drops the replies, and turns the requests into probes (RFC 5227), while the VIP is in the set "silent".
-//	netdev  copies this host's own announcement of the VIP to lo, where the arp table takes the VIP out of that
-//	        set. The arp hooks cannot tell otherwise that a daemon on this host has become the owner.
+// The arp hooks cannot tell that a daemon on this host has become the owner. So a netdev table copies this host's
+// announcements of those VIPs to lo, where the arp table empties its set. All VIPs share that table, because each
+// hook costs every packet.
 
 const keptPrefix, silentSet = "quorate-kept", "silent"
 
-func keptTable(vip netip.Addr, f nftables.TableFamily) *nftables.Table {
-	return &nftables.Table{Name: OwnName(keptPrefix) + "." + vip.String(), Family: f}
+func keptTable(vip netip.Addr) *nftables.Table {
+	return &nftables.Table{Name: OwnName(keptPrefix) + "." + vip.String(), Family: nftables.TableFamilyARP}
+}
+
+func watchTable() *nftables.Table {
+	return &nftables.Table{Name: OwnName(keptPrefix), Family: nftables.TableFamilyNetdev}
 }
 
 // SilentFor returns how long SilenceARP stays in force for a VIP, or 0.
 func SilentFor(vip netip.Addr) time.Duration {
-	t := keptTable(vip, nftables.TableFamilyARP)
+	t := keptTable(vip)
 	c, err := nftables.New()
 	if err != nil || !isInstalled(t, "output") {
 		return 0
@@ -52,7 +58,7 @@ func ProbeSilence() error { return silenceARP(netip.IPv4Unspecified(), time.Seco
 func silenceARP(vip netip.Addr, d time.Duration, dryRun bool) error {
 	style, rewrites := dynamicSets, true
 	for {
-		err := writeKept(keptTable(vip, nftables.TableFamilyARP), style, dryRun, func(b *fenceBuilder) {
+		err := writeKept(keptTable(vip), style, dryRun, func(b *fenceBuilder) {
 			b.silence(vip, d, rewrites)
 		})
 		switch {
@@ -89,24 +95,34 @@ func announces(vip netip.Addr) terms {
 // loadsWithoutDevice reports whether the kernel accepts the netdev table before its interface exists, as it
 // does since Linux 6.16. Otherwise a saved ruleset with that table could fail to load at boot.
 var loadsWithoutDevice = sync.OnceValue(func() bool {
-	return watchAnnouncements(netip.IPv4Unspecified(), "quorate-absent", true) == nil
+	return watchAnnouncements(map[string][]netip.Addr{"quorate-absent": {netip.IPv4Unspecified()}}, true) == nil
 })
 
-// EndSilenceOnAnnouncement makes SilenceARP end when this host announces the VIP on an interface, even if
-// clusterd is dead by then. It does nothing on a kernel that is too old.
-func EndSilenceOnAnnouncement(vip netip.Addr, link string) error {
-	if !vip.Is4() || !loadsWithoutDevice() || isInstalled(keptTable(vip, nftables.TableFamilyNetdev), "egress") {
+// WatchAnnouncements makes SilenceARP end when this host announces a VIP on its interface, even if clusterd is
+// dead by then. It replaces the VIPs of earlier calls, and does nothing on a kernel that is too old.
+func WatchAnnouncements(byLink map[string][]netip.Addr) error {
+	if !loadsWithoutDevice() {
 		return nil
 	}
-	return watchAnnouncements(vip, link, false)
+	return watchAnnouncements(byLink, false)
 }
 
-func watchAnnouncements(vip netip.Addr, link string, dryRun bool) error {
-	return writeKept(keptTable(vip, nftables.TableFamilyNetdev), dynamicSets, dryRun, func(b *fenceBuilder) {
-		egress := b.c.AddChain(&nftables.Chain{Table: b.t, Name: "egress", Type: nftables.ChainTypeFilter,
-			Hooknum: nftables.ChainHookEgress, Priority: nftables.ChainPriorityRef(fencePriority), Device: link})
-		b.rule(egress, equals(metaKey(expr.MetaKeyPROTOCOL), 0x08, 0x06), announces(vip), b.notRestored(),
-			terms{&expr.Immediate{Register: 1, Data: number(loopback)}, &expr.Dup{RegDev: 1, IsRegDevSet: true}})
+// IsWatching reports whether the rules of WatchAnnouncements are in force.
+func IsWatching() bool { return isInstalled(watchTable(), "egress0") }
+
+func watchAnnouncements(byLink map[string][]netip.Addr, dryRun bool) error {
+	return writeKept(watchTable(), dynamicSets, dryRun, func(b *fenceBuilder) {
+		protocol := metaKey(expr.MetaKeyPROTOCOL)
+		for k, link := range slices.Sorted(maps.Keys(byLink)) {
+			egress := b.c.AddChain(&nftables.Chain{Table: b.t, Name: fmt.Sprint("egress", k), Device: link,
+				Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookEgress,
+				Priority: nftables.ChainPriorityRef(fencePriority)})
+			b.rule(egress, differs(protocol, 0x08, 0x06), accept())
+			for _, vip := range byLink[link] { // nft needs the protocol in each rule to print it
+				b.rule(egress, equals(protocol, 0x08, 0x06), announces(vip), b.notRestored(), terms{
+					&expr.Immediate{Register: 1, Data: number(loopback)}, &expr.Dup{RegDev: 1, IsRegDevSet: true}})
+			}
+		}
 	})
 }
 
@@ -143,13 +159,17 @@ func writeKept(t *nftables.Table, style setStyle, dryRun bool, fill func(*fenceB
 	return fmt.Errorf("nftables: %w", err)
 }
 
-// UnsilenceARP removes the tables of a VIP.
-func UnsilenceARP(vip netip.Addr) error {
-	return errors.Join(removeTable(keptTable(vip, nftables.TableFamilyARP)),
-		removeTable(keptTable(vip, nftables.TableFamilyNetdev)))
+// UnsilenceARP removes the table of a VIP.
+func UnsilenceARP(vip netip.Addr) error { return removeTable(keptTable(vip)) }
+
+// RemoveIdleWatch removes the rules of WatchAnnouncements if no VIP has a table.
+func RemoveIdleWatch() {
+	if len(SilencedVIPs()) == 0 {
+		_ = removeTable(watchTable()) // it only copies announcements to lo
+	}
 }
 
-// SilencedVIPs returns the VIPs for which this daemon has one of the tables.
+// SilencedVIPs returns the VIPs for which this daemon has a table of SilenceARP.
 func SilencedVIPs() []netip.Addr { return vipsOfTables(keptPrefix) }
 
 // vipsOfTables returns the VIPs in the names of this daemon's tables with a prefix.

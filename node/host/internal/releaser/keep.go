@@ -26,21 +26,26 @@ const (
 
 // keeping is the state of the IPv4 VIPs that this host keeps.
 type keeping struct {
-	until   map[netip.Addr]time.Time // the end of each lifetime
-	due     <-chan time.Time         // nil without such a VIP
-	changes *nft.Changes
-	askedAt time.Time
+	vips      map[netip.Addr]keptVIP
+	due       <-chan time.Time // nil without such a VIP
+	changes   *nft.Changes
+	askedAt   time.Time
+	isWatched bool // nft.WatchAnnouncements has these VIPs
+}
+
+type keptVIP struct {
+	link  string
+	until time.Time // the end of its lifetime
 }
 
 // keep performs stranded.Keep.
 func (r *Releaser) keep(a stranded.Keep) {
 	lifetime := a.For + stranded.KeepMargin
 	if a.VIP.Addr.Is4() {
-		r.beginGuard(a.VIP.Addr, lifetime)
+		r.beginGuard(a.VIP, lifetime)
 	}
 	err := keptaddr.Add(a.VIP.Addr, lifetime)
 	if err == nil {
-		_ = nft.EndSilenceOnAnnouncement(a.VIP.Addr, a.VIP.Link) // only a dead clusterd depends on it
 		err = anyRoute(a.VIP.Addr, a.Clients)
 	}
 	r.checkKept(a.VIP.Addr, err)
@@ -59,22 +64,23 @@ func (r *Releaser) checkKept(vip netip.Addr, err error) {
 	r.step(stranded.NotKeeping{VIP: vip, Cause: cause})
 }
 
-func (r *Releaser) beginGuard(vip netip.Addr, lifetime time.Duration) {
+func (r *Releaser) beginGuard(v stranded.VIP, lifetime time.Duration) {
 	k := &r.keeping
 	if k.changes == nil {
 		k.changes = nft.WatchChanges(r.ctx)
 	}
 	if k.due == nil {
-		k.until, k.due = map[netip.Addr]time.Time{}, time.Tick(guardEvery)
+		k.vips, k.due = map[netip.Addr]keptVIP{}, time.Tick(guardEvery)
 	}
-	k.until[vip] = time.Now().Add(lifetime)
+	k.isWatched = k.isWatched && k.vips[v.Addr].link == v.Link
+	k.vips[v.Addr] = keptVIP{v.Link, time.Now().Add(lifetime)}
 }
 
 // guard repairs the rules of the kept addresses if any program has changed nftables. It reports whether it has
 // looked at them.
 func (r *Releaser) guard() bool {
 	k := &r.keeping
-	if len(k.until) == 0 {
+	if len(k.vips) == 0 {
 		k.due = nil
 		return false
 	}
@@ -82,13 +88,27 @@ func (r *Releaser) guard() bool {
 		k.askedAt = time.Now()
 		go askForKernel(r.virtual)
 	}
-	if !k.changes.Happened() {
-		return false
+	hasChanged := k.changes.Happened()
+	if hasChanged {
+		for vip, kept := range k.vips {
+			r.checkKept(vip, keptaddr.Silence(vip, time.Until(kept.until)))
+		}
 	}
-	for vip, until := range k.until {
-		r.checkKept(vip, keptaddr.Silence(vip, time.Until(until)))
+	if !k.isWatched || hasChanged && !nft.IsWatching() {
+		k.watch()
 	}
-	return true
+	return hasChanged
+}
+
+func (k *keeping) watch() {
+	byLink := map[string][]netip.Addr{}
+	for vip, kept := range k.vips {
+		byLink[kept.link] = append(byLink[kept.link], vip)
+	}
+	if len(byLink) > 0 {
+		_ = nft.WatchAnnouncements(byLink) // only a dead clusterd depends on it
+	}
+	k.isWatched = true
 }
 
 // askForKernel repeats the kernel's unanswered ARP requests from this host's own address. The rule of a kept
@@ -121,7 +141,8 @@ func anyRoute(vip netip.Addr, clients []netip.Addr) (err error) {
 
 // unkeep closes the connections while the address is still there, so that their resets can leave.
 func (r *Releaser) unkeep(a stranded.Unkeep, targets *conntable.Targets) {
-	delete(r.keeping.until, a.VIP.Addr)
+	delete(r.keeping.vips, a.VIP.Addr)
+	r.keeping.isWatched = false
 	r.closing.Go(func() {
 		if a.Closes {
 			r.close(stranded.Services{a.VIP.Addr: a.VIP}, targets)
