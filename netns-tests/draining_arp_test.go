@@ -19,11 +19,11 @@ func TestDrainSilence(t *testing.T) {
 	t.Parallel()
 	t.Run("every card", silenceCoversEveryCard)
 	t.Run("onlink router", func(t *testing.T) { // it answers only its own subnet, and probes
-		silenceBehindRouter(t, "ip address add 198.51.100.1/24 dev eth0; sysctl net.ipv4.conf.eth0.arp_ignore=2")
+		silenceBehindRouter(t, "sysctl net.ipv4.conf.eth0.arp_ignore=2", "true")
 	})
-	t.Run("proxy ARP", func(t *testing.T) { // it answers no probe
-		silenceBehindRouter(t, "ip route add 198.51.100.0/24 dev eth0; ip route add 198.51.100.1 dev client; "+
-			"ip neighbour add proxy 198.51.100.1 dev eth0; sysctl net.ipv4.neigh.eth0.proxy_delay=0")
+	t.Run("router ignores probes", func(t *testing.T) { // as proxy ARP does
+		silenceBehindRouter(t, "true", `nft 'table arp probes { chain in { type filter hook input priority 0;
+			arp saddr ip 0.0.0.0 drop; }; }'`)
 	})
 	t.Run("stop", silenceEnclosesAddress)
 	t.Run("firewall reloads", silenceOutlastsReloads)
@@ -117,12 +117,13 @@ func silenceCoversEveryCard(t *testing.T) {
 	s.tidy()
 }
 
-// The VIP is a /32 from the router's subnet, in which the directors have no address.
-func silenceBehindRouter(t *testing.T, router string) {
+// The VIP is a /32 from the router's subnet, in which the directors have no address. The router runs one script
+// before the start, and one during the drain.
+func silenceBehindRouter(t *testing.T, before, during string) {
 	public := netip.MustParseAddrPort(fmt.Sprint("198.51.100.10:", localPort))
 	s := newDrainingSite(t, waitingConf{cluster: drainFor(120), scripts: "vrrp_instance PUBLIC {\n interface eth0\n" +
 		" virtual_router_id 60\n @d1 priority 250\n @d2 priority 200\n virtual_ipaddress {\n  198.51.100.10/32\n }\n}\n"})
-	s.run("gw", router)
+	s.run("gw", "ip address add 198.51.100.1/24 dev eth0; "+before)
 	for _, d := range pair {
 		s.ip(d, "route add 203.0.113.0/24 via 198.51.100.1 dev eth0 onlink")
 	}
@@ -131,6 +132,7 @@ func silenceBehindRouter(t *testing.T, router string) {
 	time.Sleep(knownAfter)
 	s.drain("d1")
 	s.connect("client", public, "d2")
+	s.run("gw", during)
 	expectNone := s.watchARP(public.Addr(), "d2")
 	s.forgetNeighbours()
 	s.survive("new ARP requests", old, "d1")
