@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/internal/harness/lab"
-	"quorate/internal/rules/isolation"
 	"quorate/sim/netns"
 )
 
@@ -215,7 +214,7 @@ var layoutFaults = []layoutFault{
 	{name: "move", order: (*layoutSite).move},
 	// The owner's switch fails. The gateway was on it too, and returns on another port. The new owner then waits
 	// for the port of another owner to open.
-	{name: "switch", length: switchOutage + isolation.MeetingTime, on: []string{"flat", "long-arp"}, play: func(s *layoutSite) {
+	{name: "switch", length: switchOutage + 10*time.Second, on: []string{"flat", "long-arp"}, play: func(s *layoutSite) {
 		s.step(0, s.forwarding("gw", false))
 		s.step(0, s.forwarding("d1", false))
 		s.check(s.lab.Host("d1").Link(false))
