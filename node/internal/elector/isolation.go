@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/config"
 	"quorate/internal/rules/isolation"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
@@ -42,7 +43,7 @@ func (i *instance) stances(e *Elector) []isolation.Stance {
 }
 
 // isolation returns the policy's input.
-func (i *instance) isolation() policy.Isolation {
+func (i *instance) isolation(e *Elector) policy.Isolation {
 	in := policy.Isolation{Is: i.isolated.is, Owner: i.rival.isolated && !i.rival.outranked}
 	if !in.Is {
 		return in
@@ -50,6 +51,10 @@ func (i *instance) isolation() policy.Isolation {
 	for _, m := range i.movesWith() {
 		hasBest := m.m.Priority() == m.best && m.own.override == nil
 		in.Incumbent = in.Incumbent || m.isolated.incumbent
+		in.Unannounced = in.Unannounced || slices.ContainsFunc(m.all, func(v config.Address) bool {
+			l := e.links[m.dev(v)]
+			return l != nil && l.MAC == [6]byte{}
+		})
 		in.Unclear = in.Unclear || !hasBest || isolation.Mistakable(uint8(m.cfg.Priority.V), m.own.tracks)
 	}
 	return in

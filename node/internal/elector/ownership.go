@@ -102,7 +102,7 @@ func (i *instance) input(e *Elector) policy.Input {
 			PushStaged: e.generations.Staged != nil},
 		Contest:     i.contest(e),
 		Lease:       i.leaseState(e),
-		Isolation:   i.isolation(),
+		Isolation:   i.isolation(e),
 		Tracks:      i.own.tracks,
 		Boost:       i.own.boost.active(),
 		Overrides:   e.overrides.active,

@@ -12,6 +12,9 @@ type Isolation struct {
 	Is        bool // it has heard nobody since its start or fault, or only for a short while
 	Incumbent bool // it was the last owner that it knows of
 	Unclear   bool // the others could not tell its true priority from the low one
+	// Unannounced says that a VIP is on an interface without ARP, such as lo. The clients may then still send to this
+	// director, and the owner could not draw them.
+	Unannounced bool
 	// Owner says that the owner advertises the priority of an isolated MASTER, and would otherwise outrank
 	// this one.
 	Owner bool
@@ -33,7 +36,7 @@ func (in *Input) isolatedPriority() uint8 {
 	switch i := in.Isolation; {
 	case !i.Is || !in.yieldsOnReturn():
 		return 0
-	case i.Unclear:
+	case i.Unclear || i.Unannounced:
 		return 0
 	case in.Primary && in.Contest.Outranks != 0: // the owner that returns is its predecessor
 		return 0

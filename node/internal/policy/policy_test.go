@@ -337,6 +337,7 @@ func TestPrecedence(t *testing.T) {
 		{"less so if it has served", []fact{master, isolated, incumbent}, "advertise 3"},
 		{"not if the others could misread it", []fact{master, isolated, incumbent,
 			func(in *Input) { in.Isolation.Unclear = true }}, ""},
+		{"not for a VIP on lo", []fact{master, isolated, func(in *Input) { in.Isolation.Unannounced = true }}, ""},
 		{"not if it would preempt at once", []fact{master, isolated, immediate}, ""},
 		{"connection sync delays that", []fact{master, isolated, immediate,
 			func(in *Input) { in.Contest.Own.Sync = fitness.Confirmed }}, "advertise 2"},
