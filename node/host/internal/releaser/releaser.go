@@ -50,6 +50,7 @@ type Releaser struct {
 
 	// The rest belongs to the goroutine.
 	machine *stranded.Machine
+	pending []stranded.Action // see step
 	settings
 	unwatch context.CancelFunc
 	wire    wire
@@ -220,13 +221,17 @@ func (r *Releaser) configure(s settings) {
 		func(string, error) {}) // the vrrp worker reports the same errors
 }
 
+// step performs the machine's actions in order. An action may call it with its answer, and the actions for that
+// answer then wait for the rest of the batch, so that an older notice cannot replace a newer one.
 func (r *Releaser) step(ev stranded.Event) {
 	if present, is := ev.(stranded.Present); is {
 		r.links = linksOf(slices.Collect(maps.Keys(present)))
 	}
 	r.machine.Step(clock.Instant(), ev)
-	for _, a := range r.machine.Ready() {
-		r.act(a)
+	isNested := len(r.pending) > 0
+	r.pending = append(r.pending, r.machine.Ready()...)
+	for ; !isNested && len(r.pending) > 0; r.pending = r.pending[1:] {
+		r.act(r.pending[0])
 	}
 }
 
