@@ -59,6 +59,7 @@ type finish struct {
 	hasHeir    bool          // a member has been heard with the VIP
 	heirHost   netip.Addr    // of that member
 	servedAt   time.Duration // when that one had announced the VIP, or 0
+	stall      stall
 	last       *Outcome
 }
 
@@ -123,6 +124,7 @@ func (m *Machine) advanceFinish(isBeat bool) {
 			continue
 		}
 		heir := m.followHeir(v)
+		m.followFlow(v, heir != nil)
 		if outcome := m.outcomeOf(v, heir); outcome.Cause != "" {
 			m.endFinish(v, outcome)
 		} else if isBeat {
@@ -152,7 +154,7 @@ func (m *Machine) followHeir(v *vip) (heir *listCopy) {
 }
 
 // outcomeOf returns why a drain ends now, or the zero value. A successor that has fallen silent ends
-// nothing: its kernel goes on passing packets while its clusterd is upgraded.
+// nothing by that alone: its kernel goes on passing packets while its clusterd is upgraded.
 func (m *Machine) outcomeOf(v *vip, heir *listCopy) Outcome {
 	var obstacle Cause
 	if heir != nil {
@@ -169,6 +171,8 @@ func (m *Machine) outcomeOf(v *vip, heir *listCopy) Outcome {
 		return Outcome{Cause: Finished}
 	case obstacle != "" && obstacle != Untested:
 		return Outcome{Cause: obstacle, Node: heir.member}
+	case v.stall.isProven():
+		return Outcome{Cause: Stalled}
 	case !v.hasHeir && m.now-v.leftAt >= successorWait:
 		return Outcome{Cause: NoSuccessor}
 	}

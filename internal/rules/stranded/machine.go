@@ -110,6 +110,7 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 		m.sought(ev)
 	case Answers:
 		m.release.hear(now, ev)
+		m.hearWitnesses(ev)
 	case Inspection:
 		m.inspected(ev)
 	case TestArrived:

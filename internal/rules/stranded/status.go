@@ -56,6 +56,7 @@ const (
 	NoSuccessor  Cause = "no-successor"  // no member is known to have the VIP
 	Untested     Cause = "untested"      // the path has no result yet
 	Blocked      Cause = "blocked"       // the test packets do not arrive
+	Stalled      Cause = "stalled"       // the connections make no progress
 	NotEthernet  Cause = "not-ethernet"  // the VIP's interface has no MAC address
 	NoForwarding Cause = "no-forwarding" // the other director cannot set up its nftables rules
 	NotSilent    Cause = "not-silent"    // this host cannot set up the rule that keeps the VIP out of ARP
@@ -84,6 +85,9 @@ func (c Cause) Explain(former, successor string) string {
 	case Blocked:
 		return "packets with a client's address do not get from " + successor + " to " + former +
 			"; look for port security or anti-spoofing on the switch or hypervisor"
+	case Stalled:
+		return "the connections made no progress; check the firewall and the routes of " + former +
+			", and the path to it from " + successor
 	case NotEthernet:
 		return "the VIP is not on an Ethernet interface on both directors"
 	case NoForwarding:

@@ -16,9 +16,13 @@ func (r *Releaser) scan(a stranded.Scan, targets *conntable.Targets) stranded.Sc
 	began, result := threadTime(), stranded.Scanned{Source: a.Source}
 	var err error
 	if a.Source == stranded.Sockets {
-		err = conntable.Sockets(func(s conntable.Socket) {
+		err = conntable.Sockets(a.Flows, func(s conntable.Socket, p *conntable.Progress) {
 			if local := s.Local(); a.Services.Has(local) {
-				result.Add(stranded.ConnOf(local, s.Remote()))
+				c := stranded.ConnOf(local, s.Remote())
+				result.Add(c)
+				if p != nil {
+					result.Count(c, p.Retransmits, p.Quiet)
+				}
 			}
 		})
 		r.remarks.failed(listingSockets, err)
