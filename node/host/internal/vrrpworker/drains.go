@@ -63,9 +63,13 @@ func (w *worker) unbridge(a netip.Addr) {
 	}
 }
 
-// removeKept ends the drains at a stop.
+// removeKept ends the drains at a stop. It first leaves that to the checker worker, whose resets need the address.
 func (w *worker) removeKept() {
+	end := time.Now().Add(time.Second)
 	for _, v := range w.standings.site.Drained() {
+		for keptaddr.List()[v.Addr] > 0 && time.Now().Before(end) {
+			time.Sleep(10 * time.Millisecond)
+		}
 		w.report.SetError("kept address "+v.Addr.String(), keptaddr.Remove(v.Addr))
 	}
 }
