@@ -249,7 +249,7 @@ func (r *Releaser) act(a stranded.Action) {
 	case stranded.Scan:
 		go func() { r.post(r.scan(a, &targets)) }()
 	case stranded.Seek:
-		go func(virtual virtualAddrs) { r.post(seek(a, virtual)) }(r.virtual)
+		go func(s settings) { r.post(seek(a, s.site, s.virtual)) }(r.settings)
 	case stranded.Locate:
 		go func(virtual virtualAddrs) { r.post(locate(a, virtual)) }(r.virtual)
 	case stranded.Tickle:
