@@ -26,7 +26,7 @@ func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 		r.host.Busy()
 		r.inOrder(func() { r.forward(a) })
 	case stranded.Unforward:
-		r.inOrder(func() { r.remarks.failed(forwarding, nft.Unforward(a.VIP)) })
+		r.inOrder(func() { r.remarks.failed(forwarding, unforward(a.VIP)) })
 	case stranded.Progress:
 		r.host.Event(a.Entry())
 	}

@@ -78,14 +78,14 @@ func (r *Releaser) adopt(found stranded.Inspection) stranded.Inspection {
 	for a, ready := range found {
 		ready.KeptFor = kept[a] - stranded.KeepMargin
 		if nft.HasExpired(a) {
-			_ = nft.Unforward(a) // otherwise the machine removes it, once it hears the others
+			_ = unforward(a) // otherwise the machine removes it, once it hears the others
 		}
 		ready.ForwardsTo, _ = nft.ForwardsTo(a)
 		found[a] = ready
 	}
 	for _, a := range nft.DrainedVIPs() { // what stays after an error is harmless
 		if _, isDrained := found[a]; !isDrained {
-			r.inOrder(func() { _ = nft.Unforward(a) })
+			r.inOrder(func() { _ = unforward(a) })
 		}
 		if _, isNeeded := r.deaf[a]; !isNeeded && kept[a] == 0 {
 			r.inOrder(func() { _ = nft.Undeafen(a) })
