@@ -80,6 +80,10 @@ func (r *releaser) actForDrain(a stranded.Action) {
 		r.inOrder(func() { r.post(0, stranded.Forwarded{VIP: a.VIP.Addr, Failed: !k.Forward(a)}) })
 	case stranded.Unforward:
 		r.inOrder(func() { k.Unforward(a.VIP) })
+	case stranded.EndHold:
+		if len(r.d.conf.VirtualServers) == 0 { // the simulated kernel has one rule for this and for connection sync
+			r.inOrder(func() { k.AllowResets(a.VIP) })
+		}
 	case stranded.Progress:
 		r.d.w.log.Report(r.d.Name, a.Entry())
 	}

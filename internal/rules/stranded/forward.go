@@ -146,6 +146,7 @@ func (m *Machine) advanceForwarding(isBeat bool) {
 			m.dropReused(v)
 			m.choosePassages(v)
 			m.forward(v, isBeat)
+			m.endHold(v)
 			f.hasOwned = v.present && f.stage != unforwarded
 		}
 	}

@@ -60,6 +60,8 @@ type vip struct {
 	fwd       forwarding
 	request   request
 	refusedAt time.Duration // when the kernel has refused a Forward, or 0
+	movedAt   time.Duration // when the VIP has last left this host, or 0
+	holdEnded bool
 }
 
 func (v *vip) held() bool { return v.standing.isMaster() && v.present }

@@ -13,13 +13,18 @@ import (
 func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 	switch a := a.(type) {
 	case stranded.Inspect:
+		for _, v := range r.site.Drained() {
+			r.noteRoutes(v.Addr)
+		}
+		go removeIdleRoutes()
 		go func(vips []stranded.VIP) { r.post(r.inspect(vips)) }(r.site.Drained())
 	case stranded.Listen:
 		r.listen(a)
 	case stranded.SendTest:
-		go sendTest(a) // closing its socket takes an RCU grace period
+		go sendTest(a)
 	case stranded.Keep:
 		r.keep(a)
+		r.remarks.failed(routing, r.routes[a.VIP.Addr].keep(a.VIP.Addr))
 	case stranded.Unkeep:
 		r.unkeep(a, targets)
 	case stranded.Forward:
@@ -27,6 +32,8 @@ func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 		r.inOrder(func() { r.forward(a) })
 	case stranded.Unforward:
 		r.inOrder(func() { r.remarks.failed(forwarding, unforward(a.VIP)) })
+	case stranded.EndHold:
+		r.inOrder(func() { nft.EndHold(a.VIP) })
 	case stranded.Progress:
 		r.host.Event(a.Entry())
 	}

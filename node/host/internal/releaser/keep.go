@@ -2,14 +2,12 @@ package releaser
 
 import (
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/internal/conntable"
@@ -44,11 +42,7 @@ func (r *Releaser) keep(a stranded.Keep) {
 	if a.VIP.Addr.Is4() {
 		r.beginGuard(a.VIP, lifetime)
 	}
-	err := keptaddr.Add(a.VIP.Addr, lifetime)
-	if err == nil {
-		err = anyRoute(a.VIP.Addr, a.Clients)
-	}
-	r.checkKept(a.VIP.Addr, err)
+	r.checkKept(a.VIP.Addr, keptaddr.Add(a.VIP.Addr, lifetime))
 }
 
 // checkKept ends the drain of a VIP after an error.
@@ -127,18 +121,6 @@ func askForKernel(virtual virtualAddrs) {
 	}
 }
 
-// anyRoute returns an error if there are clients, and the host has no route to any of them.
-func anyRoute(vip netip.Addr, clients []netip.Addr) (err error) {
-	isUnreachable := func(client netip.Addr) bool {
-		_, err = netlink.RouteGetWithOptions(client.AsSlice(), &netlink.RouteGetOptions{SrcAddr: vip.AsSlice()})
-		return errors.Is(err, unix.ENETUNREACH) || errors.Is(err, unix.EHOSTUNREACH)
-	}
-	if len(clients) == 0 || slices.ContainsFunc(clients, func(c netip.Addr) bool { return !isUnreachable(c) }) {
-		return nil
-	}
-	return fmt.Errorf("no route to its clients, such as %v: %w", clients[0], err)
-}
-
 // unkeep closes the connections while the address is still there, so that their resets can leave.
 func (r *Releaser) unkeep(a stranded.Unkeep, targets *conntable.Targets) {
 	delete(r.keeping.vips, a.VIP.Addr)
@@ -148,5 +130,6 @@ func (r *Releaser) unkeep(a stranded.Unkeep, targets *conntable.Targets) {
 			r.close(stranded.Services{a.VIP.Addr: a.VIP}, targets)
 		}
 		r.remarks.failed(unkeeping, keptaddr.Remove(a.VIP.Addr))
+		removeIdleRoutes()
 	})
 }

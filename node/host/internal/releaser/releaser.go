@@ -60,12 +60,15 @@ type Releaser struct {
 	lastChange chan struct{} // see inOrder
 	deaf       virtualMACs   // that have their rule
 	keeping    keeping
+	standings  stranded.Standings
+	routes     map[netip.Addr]replyRoutes
 }
 
 type settings struct {
 	site   stranded.Site
 	shared []string // see conntable.Targets
 
+	landmarks   []netip.Addr
 	virtual     virtualAddrs
 	virtualMACs virtualMACs
 }
@@ -88,8 +91,8 @@ func (w watched) current() stranded.Event {
 func Start(ctx context.Context, h Host) *Releaser {
 	r := &Releaser{host: h, ctx: ctx, machine: stranded.New(rand.Uint64()), unwatch: func() {},
 		unlisten: func() {},
-		deaf:     virtualMACs{},
-		inbox:    make(chan stranded.Event, inboxSize), configured: make(chan settings, 1),
+		deaf:     virtualMACs{}, routes: map[netip.Addr]replyRoutes{},
+		inbox: make(chan stranded.Event, inboxSize), configured: make(chan settings, 1),
 		stopping: make(chan struct{}), ended: make(chan struct{}), remarks: remarks{set: h.Condition}}
 	go r.run()
 	return r
@@ -100,7 +103,8 @@ func (r *Releaser) Configure(site stranded.Site, c *config.Config) {
 	if r == nil {
 		return
 	}
-	s := settings{site: site, virtual: virtualAddrsOf(c), virtualMACs: virtualMACsOf(site, c)}
+	s := settings{site: site, virtual: virtualAddrsOf(c), virtualMACs: virtualMACsOf(site, c),
+		landmarks: landmarksOf(c)}
 	for _, in := range c.Instances {
 		s.shared = append(s.shared, in.Interface.V)
 		for _, a := range in.Addresses() {
@@ -226,6 +230,9 @@ func (r *Releaser) configure(s settings) {
 func (r *Releaser) step(ev stranded.Event) {
 	if present, is := ev.(stranded.Present); is {
 		r.links = linksOf(slices.Collect(maps.Keys(present)))
+	}
+	if now, is := ev.(stranded.Standings); is {
+		r.followRoutes(now)
 	}
 	r.machine.Step(clock.Instant(), ev)
 	isNested := len(r.pending) > 0
