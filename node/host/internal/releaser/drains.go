@@ -13,9 +13,7 @@ import (
 func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 	switch a := a.(type) {
 	case stranded.Inspect:
-		for _, v := range r.site.Drained() {
-			r.noteRoutes(v.Addr)
-		}
+		r.noteAllRoutes()
 		go removeIdleRoutes()
 		go func(vips []stranded.VIP) { r.post(r.inspect(vips)) }(r.site.Drained())
 	case stranded.Listen:
@@ -24,7 +22,7 @@ func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 		go sendTest(a)
 	case stranded.Keep:
 		r.keep(a)
-		r.remarks.failed(routing, r.routes[a.VIP.Addr].keep(a.VIP.Addr))
+		r.remarks.failed(routing, r.routes[a.VIP.Addr].latest.keep(a.VIP.Addr))
 	case stranded.Unkeep:
 		r.unkeep(a, targets)
 	case stranded.Forward:

@@ -56,12 +56,13 @@ type Releaser struct {
 	wire    wire
 	links   map[netip.Addr]netlink.Link // of the VIPs that are present
 
-	unlisten   context.CancelFunc
-	lastChange chan struct{} // see inOrder
-	deaf       virtualMACs   // that have their rule
-	keeping    keeping
-	standings  stranded.Standings
-	routes     map[netip.Addr]replyRoutes
+	unlisten    context.CancelFunc
+	lastChange  chan struct{} // see inOrder
+	deaf        virtualMACs   // that have their rule
+	keeping     keeping
+	standings   stranded.Standings
+	standingsAt time.Time
+	routes      map[netip.Addr]notedRoutes
 }
 
 type settings struct {
@@ -91,7 +92,7 @@ func (w watched) current() stranded.Event {
 func Start(ctx context.Context, h Host) *Releaser {
 	r := &Releaser{host: h, ctx: ctx, machine: stranded.New(rand.Uint64()), unwatch: func() {},
 		unlisten: func() {},
-		deaf:     virtualMACs{}, routes: map[netip.Addr]replyRoutes{},
+		deaf:     virtualMACs{}, routes: map[netip.Addr]notedRoutes{},
 		inbox: make(chan stranded.Event, inboxSize), configured: make(chan settings, 1),
 		stopping: make(chan struct{}), ended: make(chan struct{}), remarks: remarks{set: h.Condition}}
 	go r.run()
@@ -250,6 +251,9 @@ func (r *Releaser) act(a stranded.Action) {
 	case stranded.ReadCounters:
 		ipv6 := slices.ContainsFunc(r.site.Addrs(), netip.Addr.Is6)
 		r.step(conntable.ReadCounters(ipv6))
+		if time.Since(r.standingsAt) < 2*standingLag {
+			r.noteAllRoutes()
+		}
 		if hasNewMAC(r.links) {
 			r.step(presentOf(slices.Collect(maps.Keys(r.links))))
 		}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -26,10 +27,18 @@ const (
 	keptProtocol = 113
 	// maxLandmarks bounds the lookups for one VIP.
 	maxLandmarks = 200
+	// standingLag is how long the routes may have been gone when this worker hears that the VIP has left.
+	standingLag = time.Second
 )
 
 // replyRoutes has the route from a VIP to each of some addresses.
 type replyRoutes map[netip.Addr]netlink.Route
+
+// notedRoutes are the last two looks at a VIP's routes.
+type notedRoutes struct {
+	latest, previous replyRoutes
+	at               time.Time
+}
 
 // landmarksOf returns addresses behind the routes that can leave with a VIP. It takes several for each, because
 // some may be local.
@@ -83,25 +92,38 @@ func (r *Releaser) noteRoutes(vip netip.Addr) {
 	if r.standings[vip] != stranded.Serving && r.standings[vip] != stranded.Rescuing {
 		return
 	}
-	r.routes[vip] = replyRoutes{}
+	r.routes[vip] = notedRoutes{latest: replyRoutes{}, previous: r.routes[vip].latest, at: time.Now()}
 	for _, to := range r.landmarks {
 		if to.Is4() != vip.Is4() {
 			continue
 		}
 		if route := routeFrom(vip, to); route.Dst != nil {
-			r.routes[vip][to] = route
+			r.routes[vip].latest[to] = route
 		}
 	}
 }
 
 // followRoutes notes the routes of a VIP that has just arrived, because it may leave before the next Inspect.
+// For one that has just left, it discards a look that may have come too late.
 func (r *Releaser) followRoutes(now stranded.Standings) {
 	was := r.standings
-	r.standings = now
+	r.standings, r.standingsAt = now, time.Now()
 	for _, v := range r.site.Drained() {
-		if was[v.Addr] != now[v.Addr] {
-			r.noteRoutes(v.Addr)
+		if was[v.Addr] == now[v.Addr] {
+			continue
 		}
+		noted := r.routes[v.Addr]
+		if now[v.Addr] == stranded.Relieved && noted.previous != nil && time.Since(noted.at) < standingLag {
+			r.routes[v.Addr] = notedRoutes{latest: noted.previous}
+		}
+		r.noteRoutes(v.Addr)
+	}
+}
+
+// noteAllRoutes runs at each Inspect, and at each beat after a move, when routes may still be arriving.
+func (r *Releaser) noteAllRoutes() {
+	for _, v := range r.site.Drained() {
+		r.noteRoutes(v.Addr)
 	}
 }
 
