@@ -188,7 +188,8 @@ func TestDrainKeepsRoutes(t *testing.T) {
 func (s drainingSite) leavesNoRoute(d string) {
 	s.Helper()
 	s.eventually(3*time.Second, d+" removes the kept routes", func() string {
-		return s.run(d, "for f in -4 -6; do ip $f rule; ip $f route show table all; done | grep -E '^[12]:|table [0-9]{4}'; true")
+		return s.run(d, "for f in -4 -6; do ip $f rule; ip $f route show table all; done | "+
+			"grep -E '^[12]:|table [0-9]{4}'; true")
 	})
 }
 

@@ -61,7 +61,8 @@ func sendTo(a stranded.SendTest, packet []byte) {
 		if !a.Addr.Is4() {
 			return
 		}
-		family, kind, protocol, hop = unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_RAW, &unix.SockaddrInet4{Addr: a.Addr.As4()}
+		family, kind, protocol = unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_RAW
+		hop = &unix.SockaddrInet4{Addr: a.Addr.As4()}
 	}
 	fd, err := unix.Socket(family, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol)
 	if err == nil {
