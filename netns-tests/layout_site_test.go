@@ -181,11 +181,12 @@ func (s *layoutSite) awaitAdvert() {
 
 // layoutFault is an event in a site, whose last step comes after length.
 type layoutFault struct {
-	name   string
-	length time.Duration
-	play   func(s *layoutSite)
-	order  func(s *layoutSite) // for an event that a command causes; it returns when the event begins
-	on     []string            // the layouts that get it; the default is all
+	name      string
+	length    time.Duration
+	play      func(s *layoutSite)
+	order     func(s *layoutSite) // for an event that a command causes; it returns when the event begins
+	twoOwners bool                // it leaves both directors with the VIP, so chance would decide which answers ARP first
+	on        []string            // the layouts that get it; the default is all
 }
 
 const (
@@ -221,7 +222,7 @@ var layoutFaults = []layoutFault{
 		s.step(switchOutage, s.forwarding("gw", true))
 	}},
 	// A full conntrack table drops what would need a new entry, and sending an advert fails with EPERM.
-	{name: "table-full", on: []string{"flat", "unicast"}, play: func(s *layoutSite) {
+	{name: "table-full", twoOwners: true, on: []string{"flat", "unicast"}, play: func(s *layoutSite) {
 		const rules = "meta l4proto 112 drop; iif != lo tcp flags == syn drop"
 		s.nft("d1", "table inet full {\nchain in { type filter hook input priority 0; "+rules+"; }\n"+
 			"chain out { type filter hook output priority 0; "+rules+"; }\n}\n")
@@ -284,7 +285,7 @@ func (s *layoutSite) move() {
 // expireNeighbours makes hosts resolve their neighbours again, as they do every minute or so.
 func (s *layoutSite) expireNeighbours(hosts ...string) {
 	for _, h := range hosts {
-		keeps := h == "gw" && s.layout.keepsARP
+		keeps := s.fault.twoOwners || h == "gw" && s.layout.keepsARP
 		if s.lab.Host(h) != nil && !keeps {
 			s.runScript(h, "ip neighbour flush all")
 		}
