@@ -6,6 +6,7 @@ import (
 
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/internal/conntable"
+	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/nft"
 )
 
@@ -13,8 +14,7 @@ import (
 func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 	switch a := a.(type) {
 	case stranded.Inspect:
-		r.noteAllRoutes()
-		go removeIdleRoutes()
+		go keptaddr.RemoveIdleRoutes()
 		go func(vips []stranded.VIP) { r.post(r.inspect(vips)) }(r.site.Drained())
 	case stranded.Listen:
 		r.listen(a)
@@ -22,7 +22,6 @@ func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 		go sendTest(a)
 	case stranded.Keep:
 		r.keep(a)
-		r.remarks.failed(routing, r.routes[a.VIP.Addr].latest.keep(a.VIP.Addr))
 	case stranded.Unkeep:
 		r.unkeep(a, targets)
 	case stranded.Forward:

@@ -130,6 +130,6 @@ func (r *Releaser) unkeep(a stranded.Unkeep, targets *conntable.Targets) {
 			r.close(stranded.Services{a.VIP.Addr: a.VIP}, targets)
 		}
 		r.remarks.failed(unkeeping, keptaddr.Remove(a.VIP.Addr))
-		removeIdleRoutes()
+		keptaddr.RemoveIdleRoutes()
 	})
 }

@@ -56,20 +56,16 @@ type Releaser struct {
 	wire    wire
 	links   map[netip.Addr]netlink.Link // of the VIPs that are present
 
-	unlisten    context.CancelFunc
-	lastChange  chan struct{} // see inOrder
-	deaf        virtualMACs   // that have their rule
-	keeping     keeping
-	standings   stranded.Standings
-	standingsAt time.Time
-	routes      map[netip.Addr]notedRoutes
+	unlisten   context.CancelFunc
+	lastChange chan struct{} // see inOrder
+	deaf       virtualMACs   // that have their rule
+	keeping    keeping
 }
 
 type settings struct {
 	site   stranded.Site
 	shared []string // see conntable.Targets
 
-	landmarks   []netip.Addr
 	virtual     virtualAddrs
 	virtualMACs virtualMACs
 }
@@ -92,8 +88,8 @@ func (w watched) current() stranded.Event {
 func Start(ctx context.Context, h Host) *Releaser {
 	r := &Releaser{host: h, ctx: ctx, machine: stranded.New(rand.Uint64()), unwatch: func() {},
 		unlisten: func() {},
-		deaf:     virtualMACs{}, routes: map[netip.Addr]notedRoutes{},
-		inbox: make(chan stranded.Event, inboxSize), configured: make(chan settings, 1),
+		deaf:     virtualMACs{},
+		inbox:    make(chan stranded.Event, inboxSize), configured: make(chan settings, 1),
 		stopping: make(chan struct{}), ended: make(chan struct{}), remarks: remarks{set: h.Condition}}
 	go r.run()
 	return r
@@ -104,8 +100,7 @@ func (r *Releaser) Configure(site stranded.Site, c *config.Config) {
 	if r == nil {
 		return
 	}
-	s := settings{site: site, virtual: virtualAddrsOf(c), virtualMACs: virtualMACsOf(site, c),
-		landmarks: landmarksOf(c)}
+	s := settings{site: site, virtual: virtualAddrsOf(c), virtualMACs: virtualMACsOf(site, c)}
 	for _, in := range c.Instances {
 		s.shared = append(s.shared, in.Interface.V)
 		for _, a := range in.Addresses() {
@@ -232,9 +227,6 @@ func (r *Releaser) step(ev stranded.Event) {
 	if present, is := ev.(stranded.Present); is {
 		r.links = linksOf(slices.Collect(maps.Keys(present)))
 	}
-	if now, is := ev.(stranded.Standings); is {
-		r.followRoutes(now)
-	}
 	r.machine.Step(clock.Instant(), ev)
 	isNested := len(r.pending) > 0
 	r.pending = append(r.pending, r.machine.Ready()...)
@@ -251,9 +243,6 @@ func (r *Releaser) act(a stranded.Action) {
 	case stranded.ReadCounters:
 		ipv6 := slices.ContainsFunc(r.site.Addrs(), netip.Addr.Is6)
 		r.step(conntable.ReadCounters(ipv6))
-		if time.Since(r.standingsAt) < 2*standingLag {
-			r.noteAllRoutes()
-		}
 		if hasNewMAC(r.links) {
 			r.step(presentOf(slices.Collect(maps.Keys(r.links))))
 		}

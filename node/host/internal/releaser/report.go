@@ -34,8 +34,6 @@ var (
 		"load the kernel module: modprobe nft_fib_ipv6"}
 	silencing = task{"ARP rule for drain_connections", "this director cannot finish connections after a move",
 		"use a kernel with CONFIG_NF_TABLES_ARP"}
-	routing = task{"kept routes for drain_connections", "this director could not keep the routes of a VIP",
-		"use a kernel with policy routing"}
 	unkeeping = task{"kept address for drain_connections", "this director still has a VIP on lo",
 		"wait: the kernel removes it when the time of drain_connections is up"}
 )

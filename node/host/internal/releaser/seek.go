@@ -12,6 +12,7 @@ import (
 	"quorate/config"
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/frame"
+	"quorate/node/host/internal/keptaddr"
 )
 
 const (
@@ -183,12 +184,9 @@ func nextHops(p *prober, routes []stranded.Route) (byHop routesByHop, direct []s
 	return byHop, direct
 }
 
-// nowhere has an address of each family that no network uses (RFC 5737, RFC 6666).
-var nowhere = []netip.Addr{netip.MustParseAddr("198.51.100.254"), netip.MustParseAddr("100::1")}
-
 // defaultGateways looks up the routes to nowhere. A dump of the routing table could be huge.
 func defaultGateways(p *prober, handle *netlink.Handle) (gateways []target) {
-	for _, a := range nowhere {
+	for _, a := range keptaddr.Nowhere {
 		found, _ := handle.RouteGet(a.AsSlice()) // it fails without a default route
 		for _, r := range found {
 			if t := (target{p.portOf(r.LinkIndex), gatewayOf(r)}); t.port != nil && t.addr.IsValid() {

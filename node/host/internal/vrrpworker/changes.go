@@ -49,6 +49,10 @@ func (w *worker) change(op *netstate.Op) {
 			return // the removal would take the host off the network
 		}
 	}
+	if op.Remove {
+		w.noteRoutes()
+		defer w.keepRoutes()
+	}
 	if op.Remove && op.Kind() == netstate.Address {
 		w.bridge(op.Address.Prefix.Addr())
 	}

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorate/config"
@@ -52,6 +54,58 @@ func (w *worker) bridge(a netip.Addr) {
 		select {
 		case <-done:
 		case <-time.After(bridgeWait):
+		}
+	})
+}
+
+// keptRoutes are the routes that the VIPs with drain_connections had when they left this host.
+type keptRoutes struct {
+	drained   []stranded.VIP
+	landmarks []netip.Addr
+	noted     sync.Map                     // keptaddr.Routes by VIP
+	removals  atomic.Int64                 // counts the calls of keepRoutes
+	left      map[netip.Addr]time.Duration // the transition for which each was noted
+}
+
+// noteRoutes runs before an address, route or rule is removed, and once for each planned move.
+func (w *worker) noteRoutes() {
+	k := &w.kept
+	if len(k.drained) == 0 {
+		return
+	}
+	if k.left == nil {
+		k.left = map[netip.Addr]time.Duration{}
+	}
+	for _, d := range w.machine.Details() {
+		for _, v := range k.drained {
+			vip, landmarks := v.Addr, k.landmarks
+			if d.Relieved && d.Config.Name == v.Instance && k.left[vip] != d.Changed {
+				k.left[vip] = d.Changed
+				w.install.AfterQueued(func() { k.noted.Store(vip, keptaddr.RoutesOf(vip, landmarks)) })
+			}
+		}
+	}
+}
+
+// keepRoutes follows each removal, because another instance may hold a route a moment longer.
+func (w *worker) keepRoutes() {
+	k := &w.kept
+	if len(k.left) == 0 {
+		return
+	}
+	removal := k.removals.Add(1)
+	w.install.AfterQueued(func() {
+		if removal != k.removals.Load() { // a later call does it
+			return
+		}
+		for vip := range keptaddr.List() {
+			routes, isNoted := k.noted.Load(vip)
+			if !isNoted {
+				continue
+			}
+			if err := routes.(keptaddr.Routes).Keep(vip); err != nil {
+				w.cfg.Log.Warn("cannot keep the routes of a VIP that has moved", "vip", vip, "error", err)
+			}
 		}
 	})
 }

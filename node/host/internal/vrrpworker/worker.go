@@ -95,6 +95,7 @@ type worker struct {
 	files      loop.TrackFiles
 	notifiers  *loop.Notifiers
 	snmp       loop.SNMP
+	kept       keptRoutes
 	cleared    keepalived.Cleared
 }
 

@@ -1,4 +1,4 @@
-package releaser
+package keptaddr
 
 import (
 	"cmp"
@@ -8,17 +8,14 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/internal/rules/stranded"
-	"quorate/node/host/internal/keptaddr"
 )
 
-// virtual_routes, virtual_rules and the VIP's connected route leave with the VIP. So an owner notes the routes
+// virtual_routes, virtual_rules and the VIP's connected route leave with the VIP. So an owner first notes the routes
 // that packets from the VIP take. If those differ after the move, it copies them into a table that only such
 // packets use.
 
@@ -27,23 +24,18 @@ const (
 	keptProtocol = 113
 	// maxLandmarks bounds the lookups for one VIP.
 	maxLandmarks = 200
-	// standingLag is how long the routes may have been gone when this worker hears that the VIP has left.
-	standingLag = time.Second
 )
 
-// replyRoutes has the route from a VIP to each of some addresses.
-type replyRoutes map[netip.Addr]netlink.Route
+// Nowhere has an address of each family that no network uses (RFC 5737, RFC 6666).
+var Nowhere = []netip.Addr{netip.MustParseAddr("198.51.100.254"), netip.MustParseAddr("100::1")}
 
-// notedRoutes are the last two looks at a VIP's routes.
-type notedRoutes struct {
-	latest, previous replyRoutes
-	at               time.Time
-}
+// Routes has the route from a VIP to each of some addresses.
+type Routes map[netip.Addr]netlink.Route
 
-// landmarksOf returns addresses behind the routes that can leave with a VIP. It takes several for each, because
+// Landmarks returns addresses behind the routes that can leave with a VIP. It takes several for each, because
 // some may be local.
-func landmarksOf(c *config.Config) []netip.Addr {
-	list := slices.Clone(nowhere)
+func Landmarks(c *config.Config) []netip.Addr {
+	list := slices.Clone(Nowhere)
 	add := func(p netip.Prefix) {
 		for a, k := p.Masked().Addr(), 0; k < 4 && p.Bits() > 0 && p.Contains(a); a, k = a.Next(), k+1 {
 			if len(list) < maxLandmarks && !slices.Contains(list, a) {
@@ -81,55 +73,43 @@ func routeFrom(vip, to netip.Addr) netlink.Route {
 	if r.Gw != nil {
 		kept.Flags = unix.RTNH_F_ONLINK
 	}
-	if link := segmentLink(r.LinkIndex); link != nil {
+	if link := Port(r.LinkIndex); link != nil {
 		kept.LinkIndex = link.Attrs().Index
 	}
 	return kept
 }
 
-// noteRoutes looks up the replyRoutes of a VIP, if this host serves it.
-func (r *Releaser) noteRoutes(vip netip.Addr) {
-	if r.standings[vip] != stranded.Serving && r.standings[vip] != stranded.Rescuing {
-		return
+// Port returns the interface with an index, or the parent of one with a virtual MAC address. It is nil if there is none.
+func Port(index int) netlink.Link {
+	link, err := netlink.LinkByIndex(index)
+	if err != nil {
+		return nil
 	}
-	r.routes[vip] = notedRoutes{latest: replyRoutes{}, previous: r.routes[vip].latest, at: time.Now()}
-	for _, to := range r.landmarks {
+	if a := link.Attrs(); link.Type() == "macvlan" && a.NetNsID < 0 {
+		if parent, err := netlink.LinkByIndex(a.ParentIndex); err == nil {
+			return parent
+		}
+	}
+	return link
+}
+
+// RoutesOf looks up the routes from a VIP that this host still has.
+func RoutesOf(vip netip.Addr, landmarks []netip.Addr) Routes {
+	routes := Routes{}
+	for _, to := range landmarks {
 		if to.Is4() != vip.Is4() {
 			continue
 		}
 		if route := routeFrom(vip, to); route.Dst != nil {
-			r.routes[vip].latest[to] = route
+			routes[to] = route
 		}
 	}
+	return routes
 }
 
-// followRoutes notes the routes of a VIP that has just arrived, because it may leave before the next Inspect.
-// For one that has just left, it discards a look that may have come too late.
-func (r *Releaser) followRoutes(now stranded.Standings) {
-	was := r.standings
-	r.standings, r.standingsAt = now, time.Now()
-	for _, v := range r.site.Drained() {
-		if was[v.Addr] == now[v.Addr] {
-			continue
-		}
-		noted := r.routes[v.Addr]
-		if now[v.Addr] == stranded.Relieved && noted.previous != nil && time.Since(noted.at) < standingLag {
-			r.routes[v.Addr] = notedRoutes{latest: noted.previous}
-		}
-		r.noteRoutes(v.Addr)
-	}
-}
-
-// noteAllRoutes runs at each Inspect, and at each beat after a move, when routes may still be arriving.
-func (r *Releaser) noteAllRoutes() {
-	for _, v := range r.site.Drained() {
-		r.noteRoutes(v.Addr)
-	}
-}
-
-// keep changes nothing while the host's own routes lead the same way. Each kept route has two rules. The first
+// Keep changes nothing while the host's own routes lead the same way. Each kept route has two rules. The first
 // one lets the more specific routes of its original table win, as they did before the move.
-func (routes replyRoutes) keep(vip netip.Addr) (err error) {
+func (routes Routes) Keep(vip netip.Addr) (err error) {
 	var list []netlink.Route
 	hasChanged := false
 	for to, was := range routes {
@@ -167,16 +147,16 @@ func keptTable(vip netip.Addr) int {
 	return keptProtocol<<24 | int(crc32.ChecksumIEEE(vip.AsSlice())>>8)
 }
 
-// removeIdleRoutes removes the kept routes of each VIP that is not kept any more, also those of a dead clusterd.
-// After an error, the next Inspect tries again.
-func removeIdleRoutes() {
+// RemoveIdleRoutes removes the kept routes of each VIP that is not kept any more, also those of a dead clusterd.
+// After an error, the next call tries again.
+func RemoveIdleRoutes() {
 	rules, _ := netlink.RuleList(netlink.FAMILY_ALL)
 	for _, rule := range rules {
 		if rule.Protocol != keptProtocol || rule.Src == nil {
 			continue
 		}
 		vip, _ := netip.AddrFromSlice(rule.Src.IP)
-		if _, isKept := keptaddr.List()[vip]; !isKept {
+		if _, isKept := List()[vip]; !isKept {
 			everywhere := &net.IPNet{IP: make(net.IP, len(rule.Src.IP)), Mask: net.CIDRMask(0, vip.BitLen())}
 			_ = netlink.RouteDel(&netlink.Route{Dst: cmp.Or(rule.Dst, everywhere), Table: keptTable(vip),
 				Scope: unix.RT_SCOPE_NOWHERE})
