@@ -196,6 +196,7 @@ func (i *instance) evaluate(e *Elector) {
 	i.own.passed = i.own.passed || d.Override == i.own.override && !d.CheckFails
 	sum := d.Priority
 	i.best, i.lowered, i.own.failing = sum.Best, sum.Lowered, sum.Failing
+	i.peers.Lowered = sum.Priority < sum.Best
 	startsFresh := !adopt && !successor && !i.started
 	if startsFresh && sum.Waiting && e.host.suspended == "" {
 		return // it might have to start in FAULT

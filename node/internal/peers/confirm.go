@@ -100,9 +100,9 @@ func (p *Instance) missed(c *confirmation) (time.Duration, bool) {
 }
 
 // vouches reports whether a master's own reply counts. The fault that stops its adverts may stop its clients too, as a
-// full conntrack table does. So it is replaced as under keepalived, unless this director cannot send either.
+// full conntrack table does. So it is replaced as under keepalived, unless this director has a fault too.
 func (p *Instance) vouches(r event.PeerReply) bool {
-	return r.Owns && (!r.Mute || p.router.CannotSend())
+	return r.Owns && (!r.Mute || p.router.CannotSend() || p.Lowered)
 }
 
 func (p *Instance) confirmReply(now time.Duration, c *confirmation, r event.PeerReply) {

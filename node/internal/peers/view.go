@@ -95,6 +95,8 @@ type Local struct {
 // Instance is the peer view of one vrrp_instance. The caller keeps Local up to date.
 type Instance struct {
 	Local
+	// Lowered says that a tracker or a drain has lowered its priority.
+	Lowered bool
 
 	view      *View
 	router    Router
