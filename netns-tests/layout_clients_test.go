@@ -51,6 +51,7 @@ func (c clientConn) request(deadline time.Time) (director string, err error) {
 	if err != nil {
 		return "", err
 	}
+	defer func() { _ = response.Body.Close() }()
 	body, err := io.ReadAll(response.Body)
 	words := strings.Fields(string(body))
 	if err != nil || response.StatusCode != http.StatusOK || len(words) == 0 {

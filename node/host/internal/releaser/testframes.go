@@ -68,7 +68,7 @@ func sendTo(a stranded.SendTest, packet []byte) {
 	if err == nil {
 		_ = unix.BindToDevice(fd, link.Name)
 		_ = unix.Sendto(fd, packet, 0, hop)
-		go unix.Close(fd) // that takes an RCU grace period
+		go func() { _ = unix.Close(fd) }() // that takes an RCU grace period
 	}
 }
 
