@@ -2,6 +2,7 @@ package netnstests
 
 import (
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -175,5 +176,25 @@ func TestInterfaceGoesAfterReview(t *testing.T) {
 		s.check(err)
 	case <-time.After(5 * time.Second * patience):
 		t.Error("the interface cannot be deleted while the connections are open")
+	}
+}
+
+// A command works soon after a cut that was too short to end the members' connections.
+func TestMembersAnswerAfterShortCut(t *testing.T) {
+	t.Parallel()
+	if _, err := os.Stat("/proc/sys/net/ipv4/tcp_rto_max_ms"); err != nil {
+		t.Skip("it needs Linux 6.15")
+	}
+	w := newWorld(t, pair...)
+	w.formServing(w.write("site.conf", siteConf(false, pair...)), pair...)
+	w.comesToBeHealthy(pair...)
+	w.drops("iifname d1", "oifname d1")
+	end := time.Now().Add(4400 * time.Millisecond)
+	w.tryCtl("d1", "status") // leaves a request unacknowledged
+	time.Sleep(time.Until(end))
+	w.drops()
+	time.Sleep(time.Second)
+	if out := w.tryCtl("d1", "status").out; strings.Contains(out, "unreachable") {
+		t.Errorf("d2 does not answer after the cut:\n%s", out)
 	}
 }

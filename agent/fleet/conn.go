@@ -47,5 +47,8 @@ func endDead(c syscall.RawConn) error {
 		// Messages between members are few and small. Without the exponential back-off of their first retransmissions,
 		// a lossy link delays them by fractions of a second, and does not cost the quorum that a failover needs.
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS, 1)
+		// After a cut of some seconds, the next retransmission could come only at deadAfter. A request would then wait
+		// for it and fail, although the network has returned. Linux has the option since 6.15.
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MAX_MS, int(time.Second.Milliseconds()))
 	})
 }
