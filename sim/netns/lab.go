@@ -16,7 +16,7 @@ import (
 // Names of the devices a lab makes.
 const (
 	bridgeName = "lan"  // the switch, in a namespace of its own
-	cableName  = "eth0" // every host's first card
+	cableName  = "eth0" // every host's only cable
 )
 
 // maxHosts bounds a lab: a bridge has 1024 ports, and each host costs a thread.
@@ -48,7 +48,7 @@ func New(o Options) (*Lab, error) {
 	if l.fabric, err = newHost(l, "switch"); err != nil {
 		return nil, err
 	}
-	if l.bridge, err = l.makeBridge(bridgeName); err != nil {
+	if err = l.makeBridge(); err != nil {
 		l.fabric.close()
 		return nil, fmt.Errorf("lab: create the switch: %w", err)
 	}
@@ -57,20 +57,21 @@ func New(o Options) (*Lab, error) {
 
 // makeBridge makes a switch that forwards at once (no spanning tree, so no listening delay) and
 // floods multicast as a plain switch does.
-func (l *Lab) makeBridge(name string) (netlink.Link, error) {
+func (l *Lab) makeBridge() error {
 	snooping := false
 	br := &netlink.Bridge{LinkAttrs: netlink.NewLinkAttrs(), MulticastSnooping: &snooping}
-	br.Name = name
+	br.Name = bridgeName
 	br.HardwareAddr = net.HardwareAddr{0x02, 0, 0, 0, 0, 0x01}
 	nl := l.fabric.nl
 	if err := nl.LinkAdd(br); err != nil {
-		return nil, err
+		return err
 	}
-	link, err := nl.LinkByName(name)
+	link, err := nl.LinkByName(bridgeName)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return link, nl.LinkSetUp(link)
+	l.bridge = link
+	return nl.LinkSetUp(link)
 }
 
 // AddHost adds a host whose eth0 has the address cidr ("192.168.2.210/24") and plugs it in.
@@ -223,10 +224,7 @@ func (l *Lab) Remove(name string) error {
 	}
 	h := l.hosts[at]
 	l.hosts = slices.Delete(l.hosts, at, at+1)
-	var err error
-	for _, p := range h.ports() {
-		err = errors.Join(err, l.fabric.nl.LinkDel(p.link))
-	}
+	err := l.fabric.nl.LinkDel(h.port)
 	err = errors.Join(err, h.Kill(killSignal))
 	h.close()
 	return err

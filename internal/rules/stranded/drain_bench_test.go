@@ -20,7 +20,6 @@ type drainKernel struct {
 	listening []VIP
 	progress  []Progress
 
-	flow       Flow // of each VIP
 	keepFails  Cause
 	refuses    bool // every Forward
 	scanFails  bool

@@ -70,8 +70,7 @@ func (m *Machine) startScans() {
 	o := &m.own
 	for s := range sources {
 		p := &o.pacers[s]
-		drains := slices.ContainsFunc(m.vips, (*vip).isFinishing)
-		p.news = p.news || drains // a drain waits for the count
+		p.news = p.news || slices.ContainsFunc(m.vips, (*vip).isFinishing) // a drain waits for the count
 		urgent := slices.ContainsFunc(m.vips, func(v *vip) bool { return v.outdated[s] })
 		if p.running || !urgent && !(o.counted && p.due(m.now)) {
 			continue
@@ -88,7 +87,7 @@ func (m *Machine) startScans() {
 		if len(services) > 0 {
 			o.asked[s] = services
 			p.start(m.now, o.counters)
-			m.emit(Scan{s, services, drains && s == Sockets})
+			m.emit(Scan{s, services})
 		}
 	}
 	o.counted = false
@@ -99,11 +98,6 @@ func (m *Machine) scanned(ev Scanned) {
 	asked := o.asked[s]
 	o.asked[s] = nil
 	o.pacers[s].finish(ev)
-	for _, v := range m.vips {
-		if s == Sockets && v.isFinishing() {
-			v.stall.flow, v.stall.flowAt = ev.Flows[v.Addr], o.pacers[s].began
-		}
-	}
 	if ev.Failed || ev.equals(o.last[s]) {
 		return
 	}

@@ -8,15 +8,14 @@ import (
 
 // A switch or a hypervisor may drop a frame whose source address is a client's. So an owner tests the path
 // from each other director before it relies on it: its notice says that it listens, and the others send
-// such a frame. See Sample for its way through this host. One VIP stands for all of its interface and address family.
+// such a frame. One VIP stands for all of its interface and address family.
 
 const (
 	// inspectEvery is the interval of looking at this host's interfaces and settings.
 	inspectEvery = 2 * time.Second
 	// testFor covers five notices, each of which is answered with a frame.
 	testFor = 4*beat + 200*time.Millisecond
-	// A path is tested again after retestWorking. After a failure, the tests go on without a pause for retestSoon,
-	// because a link may only have flapped. Then that is their interval.
+	// A path is tested again after retestWorking, or after retestSoon if it has failed.
 	retestWorking, retestSoon = time.Minute, 10 * time.Second
 	// retestInUse is the pause during a drain. If the path breaks, the clients hang for that long plus testFor.
 	retestInUse = 5 * time.Second
@@ -43,14 +42,13 @@ type Listen struct{ VIPs []VIP }
 
 // SendTest sends a frame to a director, from an address that is not this host's.
 type SendTest struct {
-	VIP  VIP
-	Like Sample
-	To   MAC
+	VIP VIP
+	To  MAC
 	// Addr is as in a Passage.
 	Addr netip.Addr
 }
 
-// TestArrived is a test frame that has passed.
+// TestArrived is a captured test frame.
 type TestArrived struct {
 	VIP  netip.Addr
 	From MAC
@@ -76,8 +74,7 @@ type testedPath struct {
 	from     MAC
 	obstacle Cause
 	dueAt    time.Duration
-	failedAt time.Duration // when it became Blocked
-	asked    bool          // by the running round
+	asked    bool // by the running round
 }
 
 // round is the running test of all paths that are due.
@@ -179,21 +176,12 @@ func (m *Machine) endRound() {
 	for _, c := range m.copies {
 		for _, p := range c.paths {
 			if p.asked && c.live(m.now) && c.steadySince <= m.round.endsAt-testFor {
-				p.fail(m.now)
+				p.obstacle, p.dueAt = Blocked, m.now+retestSoon
 			}
 			p.asked = false
 		}
 	}
 	m.round = round{}
-}
-
-func (p *testedPath) fail(now time.Duration) {
-	if p.obstacle != Blocked {
-		p.obstacle, p.failedAt = Blocked, now
-	}
-	if now-p.failedAt >= retestSoon {
-		p.dueAt = now + retestSoon
-	}
 }
 
 func (m *Machine) beginRound() {
@@ -242,7 +230,7 @@ func (m *Machine) sendTests(c *listCopy) {
 		v := m.byAddr[e.VIP]
 		canSend := v != nil && v.DrainTime > 0 && v.ready.Port != MAC{}
 		if e.Listens && len(e.Port) == len(MAC{}) && canSend {
-			m.emit(SendTest{v.VIP, e.Sample.of(v), MAC(e.Port), e.addrOnPort()})
+			m.emit(SendTest{v.VIP, MAC(e.Port), e.addrOnPort()})
 		}
 	}
 }
@@ -268,8 +256,4 @@ func (m *Machine) describeDrain(v *vip, e *entry) {
 	}
 	e.Obstacle = v.obstacle()
 	e.Listens = slices.ContainsFunc(m.round.vips, func(o VIP) bool { return o.Addr == v.Addr })
-	if e.Listens {
-		e.Sample = m.sampleOf(v)
-	}
-	e.List = m.listStateOf(v)
 }

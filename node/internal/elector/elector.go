@@ -47,7 +47,6 @@ type Elector struct {
 	peers          *peers.View
 	masters        masters
 	neighbours     neighbours
-	gateways       []gatewayWatch
 	overrides      overrides
 	leases         leases
 	crashLoop      crashLoop
@@ -128,9 +127,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.Sought:
 		e.probeSegment(ev.PeerQuery)
 	case event.Answered:
-		e.heardHost(ev.Interface)
-	case event.GatewayAnswered:
-		e.gatewayAnswered(ev)
+		e.neighbourAnswered(ev)
 	case event.PingReply:
 		e.peers.Ping(e.now, ev)
 		e.applyFindings()
@@ -219,7 +216,6 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.beginSync()
 	}
 	e.askNeighbours()
-	e.askGateways()
 	e.updateSyncDaemons()
 	e.applyLeases()
 	e.renewLeaseFence()
@@ -271,9 +267,6 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 	consider(e.fence.deadline())
 	askAt, asks := e.neighbours.monitor.Deadline()
 	consider(max(askAt, e.now), asks) // a deadline in the past would make the driver report a stall
-	for _, g := range e.gateways {
-		consider(g.due, true)
-	}
 	for _, c := range e.peers.Contacts() {
 		consider(c.Deadline(), true)
 	}

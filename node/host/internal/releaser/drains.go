@@ -6,7 +6,6 @@ import (
 
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/internal/conntable"
-	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/nft"
 )
 
@@ -14,12 +13,11 @@ import (
 func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 	switch a := a.(type) {
 	case stranded.Inspect:
-		go keptaddr.RemoveIdleRoutes()
 		go func(vips []stranded.VIP) { r.post(r.inspect(vips)) }(r.site.Drained())
 	case stranded.Listen:
 		r.listen(a)
 	case stranded.SendTest:
-		go sendTest(a)
+		go sendTest(a) // closing its socket takes an RCU grace period
 	case stranded.Keep:
 		r.keep(a)
 	case stranded.Unkeep:
@@ -28,9 +26,7 @@ func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 		r.host.Busy()
 		r.inOrder(func() { r.forward(a) })
 	case stranded.Unforward:
-		r.inOrder(func() { r.remarks.failed(forwarding, unforward(a.VIP)) })
-	case stranded.EndHold:
-		r.inOrder(func() { nft.EndHold(a.VIP) })
+		r.inOrder(func() { r.remarks.failed(forwarding, nft.Unforward(a.VIP)) })
 	case stranded.Progress:
 		r.host.Event(a.Entry())
 	}

@@ -1,6 +1,7 @@
 package releaser
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/vishvananda/netlink"
@@ -8,6 +9,7 @@ import (
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/nft"
+	"quorate/node/host/rtnetlink"
 )
 
 // kernelTest remembers that the kernel has accepted the rules of a drain. Until then it is asked again,
@@ -17,11 +19,11 @@ type kernelTest struct {
 	passed bool
 }
 
-func (k *kernelTest) run(probe func() error) (err error) {
+func (k *kernelTest) run() (err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.passed {
-		err = probe()
+		err = nft.ProbeForward()
 	}
 	k.passed = err == nil
 	return err
@@ -31,12 +33,13 @@ func (k *kernelTest) run(probe func() error) (err error) {
 func (r *Releaser) inspect(vips []stranded.VIP) stranded.Inspection {
 	found, ports := stranded.Inspection{}, map[string]stranded.MAC{}
 	if len(vips) == 0 {
+		r.remarks.unsilent(nil)
 		return found
 	}
-	keptaddr.RemoveIdleRules()
-	refusal, arpRefusal := r.kernel.run(nft.ProbeForward), r.arpKernel.run(nft.ProbeSilence)
+	networks, _ := rtnetlink.Networks() // Keep looks again
+	refusal := r.kernel.run()
 	r.remarks.failed(probing, refusal)
-	r.remarks.failed(silencing, arpRefusal)
+	var missing []string
 	var familyRefusal error
 	for _, v := range vips {
 		if _, known := ports[v.Link]; !known {
@@ -48,15 +51,20 @@ func (r *Releaser) inspect(vips []stranded.VIP) stranded.Inspection {
 		} else if err := nft.CheckForward(v.Addr); err != nil {
 			ready.CannotForward, familyRefusal = stranded.NoForwarding, err
 		}
+		settings := keptaddr.Missing(v.Addr, v.Link, networks)
 		switch {
 		case ready.Port == stranded.MAC{}:
 			ready.CannotKeep, ready.CannotForward = stranded.NotEthernet, stranded.NotEthernet
-		case v.Addr.Is4() && arpRefusal != nil:
-			ready.CannotKeep = stranded.NotSilent
+		case len(settings) > 0:
+			ready.CannotKeep, missing = stranded.NotSilent, append(missing, settings...)
 		}
 		found[v.Addr] = ready
 	}
 	r.remarks.failed(forwarding6, familyRefusal)
+	slices.Sort(missing)
+	if r.hasInspected.Swap(true) { // at first, the vrrp worker may not have applied the configuration yet
+		r.remarks.unsilent(slices.Compact(missing))
+	}
 	return found
 }
 
@@ -78,14 +86,14 @@ func (r *Releaser) adopt(found stranded.Inspection) stranded.Inspection {
 	for a, ready := range found {
 		ready.KeptFor = kept[a] - stranded.KeepMargin
 		if nft.HasExpired(a) {
-			_ = unforward(a) // otherwise the machine removes it, once it hears the others
+			_ = nft.Unforward(a) // otherwise the machine removes it, once it hears the others
 		}
 		ready.ForwardsTo, _ = nft.ForwardsTo(a)
 		found[a] = ready
 	}
 	for _, a := range nft.DrainedVIPs() { // what stays after an error is harmless
 		if _, isDrained := found[a]; !isDrained {
-			r.inOrder(func() { _ = unforward(a) })
+			r.inOrder(func() { _ = nft.Unforward(a) })
 		}
 		if _, isNeeded := r.deaf[a]; !isNeeded && kept[a] == 0 {
 			r.inOrder(func() { _ = nft.Undeafen(a) })

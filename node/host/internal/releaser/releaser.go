@@ -45,12 +45,12 @@ type Releaser struct {
 	closing    sync.WaitGroup
 	remarks    remarks
 
-	drains            atomic.Pointer[[]stranded.Drain]
-	kernel, arpKernel kernelTest
+	drains       atomic.Pointer[[]stranded.Drain]
+	kernel       kernelTest
+	hasInspected atomic.Bool
 
 	// The rest belongs to the goroutine.
 	machine *stranded.Machine
-	pending []stranded.Action // see step
 	settings
 	unwatch context.CancelFunc
 	wire    wire
@@ -59,7 +59,6 @@ type Releaser struct {
 	unlisten   context.CancelFunc
 	lastChange chan struct{} // see inOrder
 	deaf       virtualMACs   // that have their rule
-	keeping    keeping
 }
 
 type settings struct {
@@ -180,10 +179,6 @@ func (r *Releaser) run() {
 			if w, is := ev.(watched); is {
 				ev = w.current()
 			}
-		case <-r.keeping.due:
-			if !r.guard() {
-				continue
-			}
 		case <-timer.C:
 		}
 		if answers := r.wire.read(); len(answers) > 0 { // first, so that no client counts as silent
@@ -204,6 +199,7 @@ func (r *Releaser) configure(s settings) {
 	same := slices.Equal(addrs, r.site.Addrs())
 	r.settings = s
 	r.remarks.omitted(s.site)
+	r.hasInspected.Store(false)
 	if same {
 		return
 	}
@@ -221,17 +217,13 @@ func (r *Releaser) configure(s settings) {
 		func(string, error) {}) // the vrrp worker reports the same errors
 }
 
-// step performs the machine's actions in order. An action may call it with its answer, and the actions for that
-// answer then wait for the rest of the batch, so that an older notice cannot replace a newer one.
 func (r *Releaser) step(ev stranded.Event) {
 	if present, is := ev.(stranded.Present); is {
 		r.links = linksOf(slices.Collect(maps.Keys(present)))
 	}
 	r.machine.Step(clock.Instant(), ev)
-	isNested := len(r.pending) > 0
-	r.pending = append(r.pending, r.machine.Ready()...)
-	for ; !isNested && len(r.pending) > 0; r.pending = r.pending[1:] {
-		r.act(r.pending[0])
+	for _, a := range r.machine.Ready() {
+		r.act(a)
 	}
 }
 
@@ -249,7 +241,7 @@ func (r *Releaser) act(a stranded.Action) {
 	case stranded.Scan:
 		go func() { r.post(r.scan(a, &targets)) }()
 	case stranded.Seek:
-		go func(s settings) { r.post(seek(a, s.site, s.virtual)) }(r.settings)
+		go func(virtual virtualAddrs) { r.post(seek(a, virtual)) }(r.virtual)
 	case stranded.Locate:
 		go func(virtual virtualAddrs) { r.post(locate(a, virtual)) }(r.virtual)
 	case stranded.Tickle:
