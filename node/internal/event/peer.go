@@ -47,7 +47,8 @@ type Neighbour struct {
 	MACs    []string     `json:"macs,omitempty"`    // of its VRRP interfaces, as formatted by MAC
 	// Generation is the one that it runs; 0 if unknown.
 	Generation int64 `json:"generation,omitempty"`
-	// Doubtful says that this director has no majority or lacks its address, so the member list may be out of date.
+	// Doubtful says that the member list may be out of date: this director has no majority or lacks its address, or the
+	// cluster worker has not yet confirmed the list to a new vrrp worker.
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Keeps lists the instances that it owns with local changes, which this director must not preempt.
 	Keeps []string `json:"keeps,omitempty"`
