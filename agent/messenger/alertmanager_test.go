@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"quorate/agent/alert"
+	"quorate/agent/webhook"
 	"quorate/api/health"
 	"quorate/config"
 	"quorate/internal/harness/poll"
@@ -253,5 +254,38 @@ func TestRealAlertmanager(t *testing.T) {
 	defer chat.mu.Unlock()
 	if len(chat.accepted) != 5 || strings.Contains(strings.Join(chat.accepted, ""), "lifetime") {
 		t.Errorf("the json webhook got %q, want three openings and two resolutions", chat.accepted)
+	}
+}
+
+// Alertmanager takes the alerts of a request one at a time, and may notify between any two.
+func TestAlertmanagerNotifiesWithinRequest(t *testing.T) {
+	am := newAlertmanager(t)
+	slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var list []json.RawMessage
+		if err := json.NewDecoder(r.Body).Decode(&list); err != nil {
+			t.Error(err)
+		}
+		for _, one := range list {
+			res, err := http.Post("http://"+am.address+r.URL.Path, "application/json", strings.NewReader("["+string(one)+"]"))
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			res.Body.Close()
+			time.Sleep(250 * time.Millisecond) // more than group_interval
+		}
+	}))
+	defer slow.Close()
+	var want []string
+	for _, severity := range []string{config.SeverityInfo, config.SeverityWarning, config.SeverityCritical} {
+		for _, status := range []string{"firing", "resolved"} {
+			m := alert.Message{Time: time.Now(), Alerts: []alert.Alert{{Kind: alert.Problem, Subject: severity,
+				Severity: severity, Since: time.Now().Add(-time.Minute), Over: status == "resolved"}}}
+			if _, err := webhook.Send(t.Context(), config.Webhook{Kind: "alertmanager", URL: slow.URL}, m, nil); err != nil {
+				t.Fatal(err)
+			}
+			want = append(want, status+" "+severity)
+			am.hasNotified(want...)
+		}
 	}
 }

@@ -190,21 +190,35 @@ func alertmanagerURL(text string) string {
 	return text
 }
 
-// alertmanager is a list for its API v2. An alert is known by its labels: where the severity may
-// have been another one before, that alert ends. A repeat omits those endings, which could notify again.
+// severities lists the severities under which a is sent. Alertmanager knows an alert by its labels, so a
+// problem ends under each severity that it may have had before. A repeat omits those endings.
+//
+// Alertmanager may notify between two entries of a request, and an ending beside an open alert notifies
+// again. So the endings come before an opening, and after a resolution.
+func severities(a alert.Alert, repeat bool) []string {
+	own := []string{a.Severity}
+	if a.Kind != alert.Problem || repeat {
+		return own
+	}
+	others := slices.DeleteFunc([]string{config.SeverityInfo, config.SeverityWarning, config.SeverityCritical},
+		func(s string) bool { return s == a.Severity })
+	if a.Over {
+		return append(own, others...)
+	}
+	return append(others, own...)
+}
+
+// alertmanager is a list for its API v2.
 func alertmanager(m alert.Message) (list []object) {
 	for _, a := range m.Alerts {
 		notes := object{"summary": a.Text()}
 		for k, v := range details(a) {
 			notes[k] = v
 		}
-		for _, severity := range []string{config.SeverityInfo, config.SeverityWarning,
-			config.SeverityCritical} {
-			end := m.Time.Add(cmp.Or(m.Lifetime, lasting))
+		for _, severity := range severities(a, m.Repeat) {
+			end, ends := m.Time.Add(cmp.Or(m.Lifetime, lasting)), a.Over || severity != a.Severity
 			switch {
-			case severity != a.Severity && (a.Kind != alert.Problem || m.Repeat):
-				continue
-			case severity != a.Severity, a.Over:
+			case ends:
 				end = m.Time
 			case a.Kind == alert.Moved, a.Kind == alert.Test:
 				end = m.Time.Add(passing)
@@ -221,8 +235,9 @@ func alertmanager(m alert.Message) (list []object) {
 			if a.Code != "" {
 				labels["code"] = a.Code
 			}
+			// An ending with an early start would use up the group's first flush, and delay the opening.
 			begin := a.Since
-			if a.Over || begin.IsZero() || !begin.Before(end) {
+			if ends || begin.IsZero() || !begin.Before(end) {
 				begin = m.Time.Add(-time.Second)
 			}
 			list = append(list, object{"labels": labels, "annotations": notes,
