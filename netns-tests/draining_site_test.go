@@ -83,7 +83,7 @@ func (s drainingSite) run(host, script string) string {
 // tidy waits until no kernel has anything left of a drain.
 func (s drainingSite) tidy() {
 	s.Helper()
-	const leftovers = "ip -o address show dev lo | grep dynamic; nft list tables | grep -E 'netdev|hold'; true"
+	const leftovers = "ip -o address show dev lo | grep dynamic; nft list tables | grep -E 'netdev|hold|kept'; true"
 	for _, d := range s.running() {
 		s.eventually(10*time.Second, d+" has cleaned up", func() string { return s.run(d, leftovers) })
 	}

@@ -88,9 +88,7 @@ func (s drainingSite) findings() (list []string) {
 		}
 		s.check(json.Unmarshal([]byte(s.tryCtl(d, "doctor", "-o", "json").out), &got))
 		for _, f := range got.Reports[0].Findings {
-			if s.Logf("%s: %s", d, f.Found); strings.Contains(f.Found, "arp_ignore") {
-				s.Errorf("doctor objects to clusterd's own setting: %s", f.Found)
-			}
+			s.Logf("%s: %s", d, f.Found)
 			list = append(list, d+": "+f.Check)
 		}
 	}
@@ -216,8 +214,6 @@ func TestDrainOutlastsRestarts(t *testing.T) {
 		s.signal(syscall.SIGKILL, s.worker(d, "vrrp", nil))
 		lasts("new workers on " + d)
 	}
-	s.sysctls("d1", "ipv4.conf.eth0.arp_ignore=0", "ipv4.conf.eth0.arp_announce=0")
-	lasts("a reset of the sysctls")
 	s.onlyAnswer("d2", func() { s.survive("new ARP requests", old, "d1") })
 	s.run("d2", "{ echo flush ruleset; nft list ruleset; } | nft -f -")
 	s.eventually(5*time.Second, "d2 has its rules", func() string { return s.lacksPassed("d2", len(old)) })
@@ -285,6 +281,11 @@ func TestDrainEnds(t *testing.T) {
 		stop := s.churn(localPort)
 		s.haveErrors(15*time.Second, old)
 		stop()
+		s.eventually(15*time.Second, "the address and its rule expire", func() string {
+			return s.run("d1", "ip -o address show dev lo | grep dynamic; nft list set arp quorate-kept."+
+				vip.String()+" silent | grep elements; true")
+		})
+		s.startDaemon("d1") // only a daemon can delete the empty tables
 		s.tidy()
 	})
 	t.Run("dead owner", func(t *testing.T) {
@@ -348,23 +349,6 @@ func TestDrainIsSafeWhenItFails(t *testing.T) {
 		s.wait(localPort, "d1")
 		s.releasesAt("a failed check", "d2", func() { s.write("sick-d1", "") })
 		s.tidy()
-	})
-	t.Run("second interface", func(t *testing.T) {
-		s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
-		s.ip("d1", "link add link eth0 name second up type macvlan", "address add 192.168.2.99/24 dev second")
-		s.begin()
-		s.comesToPrint(10*time.Second, "d2", "status", "sysctl -w")
-		_, remedy, _ := strings.Cut(s.ctl("d2", "status"), "sysctl -w")
-		remedy, _, _ = strings.Cut(remedy, "\n")
-		s.run("d1", "sysctl -w"+remedy)
-		s.eventually(10*time.Second, "the remark ends", func() string {
-			out := s.ctl("d2", "status")
-			return either(strings.Contains(out, "ARP"), out, "")
-		})
-		old := s.wait(localPort, "d1")
-		s.drain("d1")
-		s.servesNew("d2")
-		s.survive("the remedy", old, "d1")
 	})
 }
 

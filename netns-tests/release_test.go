@@ -73,7 +73,7 @@ func buildReleases(dir string) {
 	if selected("TestStickyClientsStay") {
 		commits = append(commits, quiescentRelease)
 	}
-	if selected("TestSyncInMixedPair") {
+	if selected("TestSyncInMixedPair") || selected("TestDrainSilence") {
 		commits = append(commits, lastRelease)
 	}
 	if selected("TestDrainCommandWithOlderRelease") {

@@ -12,7 +12,7 @@ const (
 	noPreempt = " nopreempt\n"
 	// returnWatch covers the lag of multicast, a master-down interval and the second announcement.
 	returnWatch = 6 * time.Second
-	// isolatedAfter is how long a blocked director needs to take over, or to notice that it is cut off.
+	// isolatedAfter is how long a blocked director needs to take over.
 	isolatedAfter = 6 * time.Second
 )
 
@@ -34,6 +34,24 @@ func (s *waitingSite) block(directors ...string) {
 		matches = append(matches, "iifname "+d, "oifname "+d)
 	}
 	s.drops(matches...)
+}
+
+// unplug takes the directors' carrier, until they have given up the VIPs.
+func (s *waitingSite) unplug(directors ...string) {
+	for _, d := range directors {
+		s.check(s.lab.Host(d).Link(false))
+	}
+	for _, d := range directors {
+		s.leaves(d)
+	}
+}
+
+// replug gives the carrier back on blocked ports.
+func (s *waitingSite) replug(directors ...string) {
+	s.block(directors...)
+	for _, d := range directors {
+		s.check(s.lab.Host(d).Link(true))
+	}
 }
 
 // keeps opens a blocked port, and checks that the owner and its connections stay. The clients use them
@@ -82,11 +100,13 @@ func TestReturningDirector(t *testing.T) {
 		s.keeps("d2", "d1", conns, func() { s.drops("meta l4proto 112") })
 		s.keeps("d2", "d1", conns, func() { s.drops() })
 	})
-	t.Run("cut-off-owner", func(t *testing.T) {
+	t.Run("replugged-owner", func(t *testing.T) {
 		s := patientSite(t, " preempt_delay 12\n")
-		s.block("d1")
+		s.unplug("d1")
 		s.arrives("d2")
 		conns := s.wait(localPort, "d2")
+		s.replug("d1")
+		s.arrives("d1")
 		time.Sleep(isolatedAfter - 3*time.Second)
 		s.keeps("d2", "d1", conns, func() { s.drops() })
 		s.arrives("d1") // the ordinary rules apply again
@@ -98,7 +118,8 @@ func TestReturningDirector(t *testing.T) {
 		s.startDaemon("d1")
 		conns := s.wait(localPort, "d2")
 		s.comesToPrint(15*time.Second, "d2", "status", "HEALTHY")
-		s.block("d1", "d2")
+		s.unplug("d1", "d2")
+		s.replug("d1", "d2")
 		s.arrives("d1")
 		time.Sleep(isolatedAfter)
 		s.block("d2") // the port of d1 opens first

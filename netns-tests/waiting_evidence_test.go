@@ -111,9 +111,9 @@ func TestReleaseIsConfirmed(t *testing.T) {
 	})
 }
 
-// isolation cuts d1 off without a loss of carrier. Its members' streams stay cut until the table "streams" is
+// isolationRules cuts d1 off without a loss of carrier. Its members' streams stay cut until the table "streams" is
 // deleted.
-const isolation = `table bridge cut { chain forward { type filter hook forward priority 0;
+const isolationRules = `table bridge cut { chain forward { type filter hook forward priority 0;
 	iifname "d1" drop; oifname "d1" drop; }; }
 table bridge streams { chain forward { type filter hook forward priority 0;
 	iifname { "d1", "d2" } oifname { "d1", "d2" } meta l4proto tcp drop; }; }`
@@ -147,7 +147,7 @@ func TestReturningOwnerClosesItsSide(t *testing.T) {
 			kept := s.openPool("k1", 2*count, count, localPort)
 			time.Sleep(knownAfter)
 
-			s.onSwitch("nft '" + isolation + "'")
+			s.onSwitch("nft '" + isolationRules + "'")
 			s.arrives("d2")
 			s.endsAt("client")
 			reconnect := func(n int) {

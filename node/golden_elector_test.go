@@ -95,6 +95,10 @@ func (d *director) electorVerb(c *command) bool {
 		}
 		d.e.Step(d.now, NotListening{Interface: c.word(0), Socket: s, Why: strings.ReplaceAll(c.arg("why", ""),
 			"-", " ")})
+	case "gateway":
+		if d.hasGateway = true; c.HasArg("answers") {
+			d.e.Step(d.now, GatewayAnswered{Interface: "eth0", VIP: netip.MustParseAddr("192.168.2.240")})
+		}
 	case "mute":
 		why := map[string]string{"yes": "operation not permitted", "no": "",
 			"no-route": "network is unreachable"}[c.word(0)]

@@ -38,6 +38,7 @@ import (
 //	stage                          input: the keepalived.conf that is about to be activated
 //	link eth0 up 192.168.2.210/24  (or down, or gone): what the host says of an interface; master=NAME: it is a port
 //	cable eth0 in|out              the same of the interface that leads to all real servers
+//	gateway [answers]              eth0 has a gateway, and it answers the last request
 //	mute yes|no-route|no           sending adverts fails because of a firewall or a missing route, or works
 //	at 3.5s                        time passes, with a tick at every deadline on the way
 //	overdue                        by how much the driver would call itself late now
@@ -81,6 +82,7 @@ type director struct {
 	s             *Services
 	kernel        *ipvstest.Memory
 	causes, tuned bool
+	hasGateway    bool           // AskGateway is printed
 	cables        bool           // WatchUplinks is printed
 	uplinks       []netip.Addr   // its addresses
 	told          string         // the last Publish

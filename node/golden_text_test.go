@@ -226,6 +226,11 @@ func (d *director) text(a Action) []string {
 		vrid, _, _ := a.Packet.VRID()
 		return []string{fmt.Sprintf("advert %v > %s alone, vrid %d prio %d", a.Packet.Src, MAC(a.MAC), vrid,
 			prio)}
+	case AskGateway:
+		if !d.hasGateway {
+			return nil
+		}
+		return []string{fmt.Sprintf("ask the gateway of %v on %s", a.VIP, a.Interface)}
 	case AskSegment:
 		return []string{fmt.Sprintf("arping -D -c 1 -I %s %v", a.Interface, a.Addr)}
 	case WatchOwners:

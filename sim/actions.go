@@ -76,6 +76,8 @@ func (d *daemon) act(p *process, a node.Action) {
 			p.sought = d.w.Now()
 			d.k.Probe(n, a.Addr)
 		}
+	case node.AskGateway:
+		d.askGateway(p, a)
 	case node.AskNeighbour:
 		d.askNeighbour(p, a)
 	case node.RunScript:

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/netip"
 	"time"
@@ -75,17 +76,30 @@ func (d *daemon) askNeighbour(p *process, a node.AskNeighbour) {
 	if n == nil {
 		return
 	}
-	if known := d.k.KnownHosts(n); !a.Addr.IsValid() && len(known) > 0 {
-		a.Addr = known[a.Turn%len(known)]
+	d.k.Await(n, a.VIPs, a.For, d.feedLater(p, node.Answered{Interface: a.Interface}))
+	if to := cmp.Or(a.Addr, d.k.Gateway(n)); to.Is4() {
+		d.k.Solicit(n, to, nil)
 	}
-	if !a.Addr.Is4() {
-		return
+}
+
+func (d *daemon) askGateway(p *process, a node.AskGateway) {
+	answered := d.feedLater(p, node.GatewayAnswered(a))
+	if n := d.k.NIC(a.Interface); n != nil && d.k.Gateway(n).IsValid() {
+		d.k.Solicit(n, d.k.Gateway(n), answered)
+	} else {
+		answered()
 	}
-	d.k.Solicit(n, a.Addr, func() {
-		if d.proc == p && d.works() {
-			d.feed(node.Answered{Interface: a.Interface, Addr: a.Addr})
-		}
-	})
+}
+
+// feedLater returns a function that gives an event to a process after the current step, if it still runs.
+func (d *daemon) feedLater(p *process, ev node.Event) func() {
+	return func() {
+		d.w.after(0, func() {
+			if d.proc == p && d.works() {
+				d.feed(ev)
+			}
+		})
+	}
 }
 
 // stances returns what the director has published about its elections.

@@ -151,7 +151,9 @@ func (r *releaser) act(a stranded.Action) {
 		result := stranded.Scanned{Source: a.Source, Cost: scanTime}
 		for _, s := range r.d.k.Sockets() {
 			if a.Source == stranded.Sockets && a.Services.Has(s.Local) {
-				result.Add(stranded.ConnOf(s.Local, s.Remote))
+				c := stranded.ConnOf(s.Local, s.Remote)
+				result.Add(c)
+				result.Count(c, 0, r.d.k.Quiet(s)) // the simulated service never retransmits
 			}
 		}
 		r.post(scanTime, result)

@@ -35,10 +35,14 @@ func (d *daemon) detailOf(vip netip.Addr) node.Detail {
 // bridge keeps a VIP on lo before a healthy owner removes it, as the vrrp worker does.
 func (d *daemon) bridge(op *netstate.Op) {
 	vip := op.Address.Prefix.Addr()
-	if op.Remove && op.Kind() == netstate.Address && d.detailOf(vip).Relieved && !d.k.Keeps(vip) {
+	isRelieved := op.Remove && op.Kind() == netstate.Address && d.detailOf(vip).Relieved
+	if isRelieved && d.canKeep(vip) && !d.k.Keeps(vip) {
 		d.k.Keep(vip, bridgeFor)
 	}
 }
+
+// canKeep reports whether the kernel can keep a VIP out of ARP.
+func (d *daemon) canKeep(vip netip.Addr) bool { return vip.Is6() || d.k.HasNftables() }
 
 // removeKept is the vrrp worker's part of an orderly stop.
 func (d *daemon) removeKept() {
@@ -76,6 +80,10 @@ func (r *releaser) actForDrain(a stranded.Action) {
 		r.inOrder(func() { r.post(0, stranded.Forwarded{VIP: a.VIP.Addr, Failed: !k.Forward(a)}) })
 	case stranded.Unforward:
 		r.inOrder(func() { k.Unforward(a.VIP) })
+	case stranded.EndHold:
+		if len(r.d.conf.VirtualServers) == 0 { // the simulated kernel has one rule for this and for connection sync
+			r.inOrder(func() { k.AllowResets(a.VIP) })
+		}
 	case stranded.Progress:
 		r.d.w.log.Report(r.d.Name, a.Entry())
 	}
@@ -93,7 +101,7 @@ func (r *releaser) commit() {
 	change()
 }
 
-// inspect finds every simulated host able to keep a VIP. Only one with nftables can pass packets on.
+// inspect finds that only a host with nftables can keep an IPv4 VIP, or pass packets on.
 func (r *releaser) inspect() stranded.Inspection {
 	found := stranded.Inspection{}
 	for _, v := range r.site.Drained() {
@@ -102,6 +110,9 @@ func (r *releaser) inspect() stranded.Inspection {
 			ready = stranded.Readiness{Port: stranded.MAC(n.MAC)}
 			if !r.d.k.HasNftables() {
 				ready.CannotForward = stranded.NoForwarding
+			}
+			if !r.d.canKeep(v.Addr) {
+				ready.CannotKeep = stranded.NotSilent
 			}
 		}
 		found[v.Addr] = ready

@@ -39,6 +39,9 @@ func (i *Instance) yieldIsFutile(peer netip.Addr) bool {
 // SendFailure returns why this router's adverts do not get through, or "".
 func (i *Instance) SendFailure() string { return i.delivery.failure }
 
+// CannotSend reports whether SendFailure is about adverts that do not leave this host.
+func (i *Instance) CannotSend() bool { return i.delivery.failure != "" && !i.delivery.undelivered }
+
 // Undelivered reports whether SendFailure is about adverts that are sent but do not arrive.
 func (i *Instance) Undelivered() bool { return i.delivery.undelivered }
 

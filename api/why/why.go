@@ -172,6 +172,9 @@ func explain(ev *api.Events, name string, before time.Duration, whole *api.Event
 	timedOut := t.Reason == "master-down" && t.Facts.Case != vrrp.CaseNoPing
 	explains := left != nil && (outranked(*left) ||
 		slices.Contains([]string{"stall", "no-lease", "mute", "sync-group", "isolated"}, left.Reason))
+	if explains && left.Reason == "mute" && p.sender(*left) != "" { // it may have yielded to a later takeover
+		explains = p.sender(*left) == t.Node
+	}
 	if left != nil && timedOut && !explains && beginning(es, *left).Time.After(t.Time) {
 		left = nil // its adverts had been missing for seconds by then
 	}

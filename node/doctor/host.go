@@ -55,6 +55,13 @@ func (p *patient) checkOthers() {
 			"clusterd died and left behind nftables rules that block the VIPs").Why =
 			p.OtherVRRP + " cannot serve those VIPs on this host"
 	}
+	for _, vip := range silencedVIPs(p.Firewall) {
+		if p.Running == nil {
+			remedy := fmt.Sprintf("ip address del %[1]v/32 dev lo; nft delete table arp quorate-kept.%[1]v", vip)
+			p.add(Critical, remedy, "clusterd died during a drain, and left behind a rule that keeps %v out of ARP",
+				vip).Why = p.OtherVRRP + " may be unable to serve that VIP on this host until the drain's deadline"
+		}
+	}
 	for _, table := range abandonedFences(p.Firewall) {
 		f := p.add(Critical, fmt.Sprintf("nft delete table arp %[1]s; nft delete table inet %[1]s", table),
 			"a daemon that ran under the name keepalived died and left behind nftables rules that block its VIPs")

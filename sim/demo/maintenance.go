@@ -124,8 +124,12 @@ func obstacleOf(st health.Status, owner, next string) stranded.Cause {
 
 // explainSkip does not refer to clusterctl status, because the lab is gone when the user reads it.
 func explainSkip(obstacle stranded.Cause, owner, next string) string {
-	if obstacle == stranded.NoForwarding {
-		return "this kernel refuses the nftables rules of drain_connections; " + logFile(next) + " has the error"
+	const refusal = "this kernel refuses the nftables rules of drain_connections; "
+	switch obstacle {
+	case stranded.NoForwarding:
+		return refusal + logFile(next) + " has the error"
+	case stranded.NotSilent:
+		return refusal + logFile(owner) + " has the error"
 	}
 	return fmt.Sprintf("%s cannot pass packets on to %s in this lab (%s)", next, owner, obstacle)
 }

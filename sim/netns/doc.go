@@ -21,7 +21,8 @@
 //
 //	lab, err := netns.New(netns.Options{})
 //	defer lab.Close()
-//	d1, err := lab.AddHost("d1", "192.168.2.210/24")     // its only cable is eth0
+//	d1, err := lab.AddHost("d1", "192.168.2.210/24")     // its first card is eth0
+//	d1.AddCard("eth3", "back")                            // a card on a second switch
 //	cmd := d1.Command(ctx, "keepalived", "-n", "-l")      // runs in d1: d1's network, d1's own /run
 //	ln, err := d1.Listen("tcp", ":80")                    // a listener of this process, in d1
 //	stop, err := lab.CaptureFile("lan.pcapng")            // everything that crosses the switch

@@ -31,6 +31,8 @@ type Host struct {
 	port netlink.Link    // its port on the switch
 	jobs chan func()     // for the host's own thread
 	once sync.Once
+
+	morePorts []switchPort // of the cards from AddCard
 }
 
 // newHost makes the namespaces on a thread that is the host's from now on.
@@ -187,31 +189,6 @@ func (h *Host) Sysctl(key, value string) error {
 	}
 	if err != nil {
 		return fmt.Errorf("sysctl -w %s=%s: %w", key, value, err)
-	}
-	return nil
-}
-
-// Link plugs the cable in or pulls it out at the switch: eth0 stays up and loses its carrier.
-func (h *Host) Link(up bool) error {
-	set := h.lab.fabric.nl.LinkSetDown
-	if up {
-		set = h.lab.fabric.nl.LinkSetUp
-	}
-	if err := set(h.port); err != nil {
-		return fmt.Errorf("lab: host %s: cable: %w", h.name, err)
-	}
-	return nil
-}
-
-// Forward blocks or unblocks the host's switch port. A blocked port passes no frames and keeps its
-// carrier.
-func (h *Host) Forward(on bool) error {
-	bridge := 0
-	if on {
-		bridge = h.lab.bridge.Attrs().Index
-	}
-	if err := h.lab.fabric.nl.LinkSetMasterByIndex(h.port, bridge); err != nil {
-		return fmt.Errorf("lab: host %s: switch port: %w", h.name, err)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 // Names of the devices a lab makes.
 const (
 	bridgeName = "lan"  // the switch, in a namespace of its own
-	cableName  = "eth0" // every host's only cable
+	cableName  = "eth0" // every host's first card
 )
 
 // maxHosts bounds a lab: a bridge has 1024 ports, and each host costs a thread.
@@ -48,7 +48,7 @@ func New(o Options) (*Lab, error) {
 	if l.fabric, err = newHost(l, "switch"); err != nil {
 		return nil, err
 	}
-	if err = l.makeBridge(); err != nil {
+	if l.bridge, err = l.makeBridge(bridgeName); err != nil {
 		l.fabric.close()
 		return nil, fmt.Errorf("lab: create the switch: %w", err)
 	}
@@ -57,21 +57,20 @@ func New(o Options) (*Lab, error) {
 
 // makeBridge makes a switch that forwards at once (no spanning tree, so no listening delay) and
 // floods multicast as a plain switch does.
-func (l *Lab) makeBridge() error {
+func (l *Lab) makeBridge(name string) (netlink.Link, error) {
 	snooping := false
 	br := &netlink.Bridge{LinkAttrs: netlink.NewLinkAttrs(), MulticastSnooping: &snooping}
-	br.Name = bridgeName
+	br.Name = name
 	br.HardwareAddr = net.HardwareAddr{0x02, 0, 0, 0, 0, 0x01}
 	nl := l.fabric.nl
 	if err := nl.LinkAdd(br); err != nil {
-		return err
+		return nil, err
 	}
-	link, err := nl.LinkByName(bridgeName)
+	link, err := nl.LinkByName(name)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	l.bridge = link
-	return nl.LinkSetUp(link)
+	return link, nl.LinkSetUp(link)
 }
 
 // AddHost adds a host whose eth0 has the address cidr ("192.168.2.210/24") and plugs it in.
@@ -224,7 +223,10 @@ func (l *Lab) Remove(name string) error {
 	}
 	h := l.hosts[at]
 	l.hosts = slices.Delete(l.hosts, at, at+1)
-	err := l.fabric.nl.LinkDel(h.port)
+	var err error
+	for _, p := range h.ports() {
+		err = errors.Join(err, l.fabric.nl.LinkDel(p.link))
+	}
 	err = errors.Join(err, h.Kill(killSignal))
 	h.close()
 	return err

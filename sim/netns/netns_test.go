@@ -265,6 +265,38 @@ func TestCable(t *testing.T) {
 		func() bool { _, err := get(h[1], "10.9.0.1:80", time.Second); return err == nil })
 }
 
+// A second switch is separate from the first, and its ports are blocked, pulled and removed with their host's.
+func TestSecondSwitch(t *testing.T) {
+	lab, h := newLab(t, 2)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, host := range h {
+		must(host.AddCard("eth1", "back"))
+		must(host.AddAddress("eth1", fmt.Sprintf("10.8.0.%d/24", i+1)))
+	}
+	serve(t, h[0], ":80", "h1")
+	answers := func(address string) bool { _, err := get(h[1], address, time.Second); return err == nil }
+	must(h[0].Forward(false, FirstSwitch))
+	eventually(t, "an answer on the second switch", func() bool { return answers("10.8.0.1:80") })
+	if answers("10.9.0.1:80") {
+		t.Error("an answer through a blocked port")
+	}
+	must(h[0].Link(false))
+	if answers("10.8.0.1:80") {
+		t.Error("an answer through a pulled cable")
+	}
+	must(lab.Remove("h1"))
+	ports, err := lab.fabric.nl.LinkList()
+	must(err)
+	if len(ports) != 5 {
+		t.Errorf("the switches have %d devices, want lo, two bridges and the two ports of h2", len(ports))
+	}
+}
+
 // A command sees its host's network, /run and settings; another host's are not touched.
 func TestCommand(t *testing.T) {
 	_, h := newLab(t, 2)

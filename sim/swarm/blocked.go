@@ -52,10 +52,10 @@ func blockedPorts(seed uint64) string {
 	g.run(6 * time.Second)
 	g.say("load c1 10.0.0.100 every=100ms")
 	g.run(8 * time.Second)
-	kinds := []func(){g.bootBlocked, g.plugBlocked, g.cutOff, g.cutOff, g.switchReboots,
-		g.withoutMulticast, g.deafOwner, g.brieflyCutOff, g.lossyReturn, g.coldStart}
+	kinds := []func(){g.bootBlocked, g.plugBlocked, g.switchReboots,
+		g.withoutMulticast, g.deafOwner, g.cutOff, g.lossyReturn, g.coldStart}
 	if g.leased { // the other faults can cost the quorum
-		kinds = kinds[:3]
+		kinds = kinds[:2]
 	}
 	for range 1 + g.below(4) {
 		kinds[g.below(len(kinds))]()
@@ -82,15 +82,11 @@ func (g blocked) balancer(world, election string) {
 		"    real_server 10.0.0.221 80 {\n    }\n}", serviceScript, instance(1, election))
 	g.run(g.between(6*time.Second, 7*time.Second))
 	block := g.between(12*time.Second, 30*time.Second)
-	steps := [][]string{nil, {"crash d1", "start d1"}, {"nic d1 down", "nic d1 up"}}[g.below(3)]
-	if steps != nil {
-		g.say("%s", steps[0])
-		g.run(5 * time.Second)
-		g.say("stp %v", block)
-		g.say("%s", steps[1])
-	} else {
-		g.say("port-pause d1 %v", block)
-	}
+	steps := [][2]string{{"crash d1", "start d1"}, {"nic d1 down", "nic d1 up"}}[g.below(2)]
+	g.say("%s", steps[0])
+	g.run(5 * time.Second)
+	g.say("stp %v", block)
+	g.say("%s", steps[1])
 	g.run(6 * time.Second)
 	g.say("load c1 10.0.0.100:80 keep every=200ms")
 	g.run(block + 20*time.Second)
@@ -139,25 +135,10 @@ func (g blocked) bootBlocked() { g.behindSTP("crash %s", "start %s") }
 
 func (g blocked) plugBlocked() { g.behindSTP("nic %s down", "nic %s up") }
 
+// cutOff keeps the carrier, so the priorities decide when it ends.
 func (g blocked) cutOff() {
-	node, block := g.some(), g.between(8*time.Second, 30*time.Second)
-	if g.leased { // a takeover may also need a new raft leader
-		block += 6 * time.Second
-	}
-	g.say("port-pause %s %v", node, block)
-	if g.below(3) == 0 { // the new workers must remember the isolation
-		before := g.between(300*time.Millisecond, 2*time.Second)
-		g.run(block - before)
-		g.say("upgrade %s", node)
-		block = before
-	}
-	g.opens(node, block)
-}
-
-// brieflyCutOff ends around the takeover, where either director may keep the VIP.
-func (g blocked) brieflyCutOff() {
-	g.say("port-pause %s %v", g.some(), g.between(time.Second, 8*time.Second))
-	g.run(15 * time.Second)
+	g.say("port-pause %s %v", g.some(), g.between(time.Second, 20*time.Second))
+	g.run(27 * time.Second)
 	g.say("expect owners=1 vip=10.0.0.100")
 }
 
@@ -167,7 +148,7 @@ func (g blocked) lossyReturn() {
 	g.run(25 * time.Second)
 }
 
-// switchReboots blocks all ports, and opens them within a few seconds. The owner keeps the VIP.
+// switchReboots takes the carrier from all ports, blocks them, and opens them within a few seconds. The owner keeps the VIP.
 func (g blocked) switchReboots() {
 	block := g.between(10*time.Second, 20*time.Second)
 	spread := []time.Duration{time.Second / 4, 6 * time.Second}[g.below(2)]
@@ -181,6 +162,11 @@ func (g blocked) switchReboots() {
 		g.run(7 * time.Second)
 	}
 	for _, node := range g.nodes {
+		g.say("nic %s down", node)
+	}
+	g.run(5 * time.Second)
+	for _, node := range g.nodes {
+		g.say("nic %s up", node)
 		g.say("port-pause %s %v", node, block+g.between(0, spread))
 	}
 	g.run(block + spread + 3*time.Second)

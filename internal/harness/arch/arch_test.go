@@ -182,6 +182,7 @@ var layer = map[string][]string{
 	"cmd/clusterctl": {"api/remote", "internal/program/memberkey", "internal/rules/finishing", "internal/rules/stranded",
 		"internal/rules/sharedfault", "internal/rules/forecast",
 		"internal/rules/advertauth", "node/host/frame", "vrrp", "internal/rules/serving", "internal/rules/fitness", "internal/program/hostconf", "internal/program/scriptpolicy", "node/host/beside", "node/host/proc",
+		"node/host/rtnetlink",
 		"internal/program/dropin", "internal/rules/problem", "node/announce", "internal/program/control", "node/host/judge", "node/host/supervisor",
 		"agent", "agent/backup", "agent/enroll", "agent/identity", "agent/rules",
 		"agent/storage", "api", "api/health", "api/live", "api/why", "checker", "checker/probe",

@@ -6,87 +6,83 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"quorate/vrrp"
 )
 
-var (
-	director = netip.MustParseAddr("10.0.0.2")
-	gateway  = netip.MustParseAddr("10.0.0.254")
-)
+var director = netip.MustParseAddr("10.0.0.2")
 
-// bench is a Monitor on a network whose only known host is the gateway.
+// bench is a Monitor on a network that answers some of its requests.
 type bench struct {
 	Monitor
 	now     time.Duration
-	answers func(Ask, netip.Addr) bool
+	answers func(Ask) bool
 	sent    []time.Duration
+	listens map[string]time.Duration // until when, by interface
+	gaps    int                      // requests that came after the driver had stopped listening
 }
+
+func newBench() *bench { return &bench{now: time.Minute, listens: map[string]time.Duration{}} }
 
 func (b *bench) run(d time.Duration) {
 	for end := b.now + d; b.now < end; b.now += 10 * time.Millisecond {
+		if at, wanted := b.Deadline(); !wanted || at > b.now {
+			continue
+		}
 		a, due := b.Next(b.now)
 		if !due {
 			continue
 		}
-		b.sent = append(b.sent, b.now)
-		host := a.Addr
-		if !host.IsValid() {
-			host = gateway
+		if until, was := b.listens[a.Interface]; was && until < b.now {
+			b.gaps++
 		}
-		if b.answers(a, host) {
-			b.Answered(b.now, a.Interface, host)
+		b.sent, b.listens[a.Interface] = append(b.sent, b.now), b.now+a.For
+		if b.answers(a) {
+			b.Heard(b.now, a.Interface)
 		}
 	}
 }
 
-func only(hosts ...netip.Addr) func(Ask, netip.Addr) bool {
-	return func(_ Ask, a netip.Addr) bool {
-		for _, h := range hosts {
-			if h == a {
-				return true
-			}
-		}
-		return false
-	}
-}
+func nobody(Ask) bool         { return false }
+func everybody(Ask) bool      { return true }
+func gateway(a Ask) bool      { return !a.Addr.IsValid() }
+func onlyDirector(a Ask) bool { return a.Addr == director }
 
 func TestStates(t *testing.T) {
 	type phase struct {
-		answers func(Ask, netip.Addr) bool
+		answers func(Ask) bool
 		lasts   time.Duration
 		want    State
 	}
-	blocked := phase{only(), 1500 * time.Millisecond, Silent}
 	for name, phases := range map[string][]phase{
-		"a gateway is enough": {{only(gateway), 300 * time.Millisecond, Connected}},
-		"a short gap": {{only(), time.Second, Doubted},
-			{only(director), 500 * time.Millisecond, Connected}},
-		"a lone survivor": {blocked, {only(gateway), 2 * time.Second, Connected}},
-		"another owner may be": {blocked, {only(director, gateway), returnLimit, Meeting},
-			{only(), 2 * time.Second, Connected}},
-		"its port opens later": {{only(), time.Minute, Silent}, {only(gateway), 5 * time.Second, Returning},
-			{only(director), returnLimit, Meeting}},
-		"it stays away": {{only(), time.Minute, Silent},
-			{only(gateway), returnLimit + 2*time.Second, Connected}},
+		"a gateway is enough": {{gateway, 300 * time.Millisecond, Connected}},
+		"a short gap":         {{nobody, time.Second, Doubted}, {onlyDirector, 500 * time.Millisecond, Connected}},
+		"the port opens": {{nobody, 1500 * time.Millisecond, Silent}, {nobody, time.Minute, Silent},
+			{gateway, MeetingTime, Meeting}, {nobody, 2 * time.Second, Connected}},
 	} {
-		b := &bench{now: time.Minute}
-		b.Check(b.now, "eth0", []netip.Addr{director})
+		b := newBench()
+		b.Check("eth0", []netip.Addr{director})
 		for k, p := range phases {
 			b.answers = p.answers
 			b.run(p.lasts)
-			if got, _ := b.State("eth0"); got != p.want {
+			if got := b.State("eth0"); got != p.want {
 				t.Errorf("%s: the state after phase %d is %d, want %d", name, k, got, p.want)
 			}
 		}
 	}
 }
 
-func TestDriverCannotAsk(t *testing.T) {
-	b := &bench{now: time.Minute, answers: only()}
-	b.Check(b.now, "tun0", nil)
-	b.run(time.Minute)
-	b.Answered(b.now, "tun0", netip.Addr{})
-	if _, busy := b.Deadline(); busy {
-		t.Error("an interface without ARP counts as isolated")
+// A packet ends the silence whenever it arrives, however many interfaces take turns.
+func TestListensWithoutGaps(t *testing.T) {
+	for links := range 30 {
+		b := newBench()
+		for k := range links {
+			b.Check(fmt.Sprint("eth", k), nil)
+		}
+		b.answers = nobody
+		if b.run(time.Minute); b.gaps > 0 || len(b.listens) != links {
+			t.Errorf("%d interfaces: it listened on %d, with %d gaps", links, len(b.listens), b.gaps)
+		}
 	}
 }
 
@@ -94,16 +90,17 @@ func TestDriverCannotAsk(t *testing.T) {
 func TestRate(t *testing.T) {
 	for seed := range uint64(50) {
 		dice := rand.New(rand.NewPCG(seed, 0))
-		b := &bench{now: time.Minute, answers: func(Ask, netip.Addr) bool { return dice.IntN(20) == 0 }}
+		b := newBench()
+		b.answers = func(Ask) bool { return dice.IntN(20) == 0 }
 		for range 30 {
-			b.Check(b.now, fmt.Sprint("eth", dice.IntN(10)), []netip.Addr{director})
+			b.Check(fmt.Sprint("eth", dice.IntN(10)), []netip.Addr{director})
 			if gone := fmt.Sprint("eth", dice.IntN(10)); dice.IntN(4) == 0 {
 				b.Keep(func(name string) bool { return name != gone })
 			}
 			b.run(time.Duration(dice.IntN(2000)) * time.Millisecond)
 		}
-		b.answers = only(director, gateway)
-		b.run(2*returnLimit + 10*time.Second)
+		b.answers = everybody
+		b.run(MeetingTime + 10*time.Second)
 		for k := 1; k < len(b.sent); k++ {
 			if pause := b.sent[k] - b.sent[k-1]; pause < askEvery {
 				t.Fatalf("seed %d: two requests within %v", seed, pause)
@@ -126,6 +123,32 @@ func TestImmediate(t *testing.T) {
 	} {
 		if got := Immediate(tt.all); got != tt.want {
 			t.Errorf("Immediate(%v) = %v", tt.all, got)
+		}
+	}
+}
+
+func TestMistakable(t *testing.T) {
+	track := func(kind vrrp.TrackKind, weights ...int) (list []vrrp.Tracked) {
+		for _, w := range weights {
+			list = append(list, vrrp.Tracked{Tracker: vrrp.NewTracker(vrrp.TrackerConfig{Kind: kind}), Weight: w})
+		}
+		return list
+	}
+	for _, tt := range []struct {
+		priority uint8
+		tracks   []vrrp.Tracked
+		want     bool
+	}{
+		{100, nil, false},
+		{3, nil, true},
+		{100, track(vrrp.TrackScript, -100), false},
+		{100, track(vrrp.TrackScript, -98), true},
+		{100, track(vrrp.TrackScript, -60, 5, -42), true},
+		{100, track(vrrp.TrackFile, 0), false},
+		{100, track(vrrp.TrackFile, 1), true},
+	} {
+		if got := Mistakable(tt.priority, tt.tracks); got != tt.want {
+			t.Errorf("priority %d with %+v: got %v", tt.priority, tt.tracks, got)
 		}
 	}
 }

@@ -1,18 +1,41 @@
 package isolation
 
-import "quorate/config"
+import (
+	"slices"
+
+	"quorate/config"
+	"quorate/vrrp"
+)
 
 // The priorities that an isolated MASTER advertises. They decide between directors that return together.
-// Between equal values, the configured priorities decide. Backups do not preempt a member for Newcomer or
-// Incumbent. With leases, the director asks for the lease with the same low priority.
+// Between equal values, the configured priorities decide. Backups do not preempt a member for them. With leases, the
+// director asks for the lease with the same low priority.
 const (
-	// Weakened is for a director whose failed checks would cost it the VIP. Backups preempt it.
-	Weakened uint8 = 1
 	// Newcomer is for a director that has taken over while it was isolated.
 	Newcomer uint8 = 2
-	// Incumbent is for a director that had the VIP before. It has the clients' connections.
+	// Incumbent is for a director that had the VIP until its fault. It has the clients' connections.
 	Incumbent uint8 = 3
 )
+
+// IsLow reports whether a priority is one of those two.
+func IsLow(priority uint8) bool { return priority == Newcomer || priority == Incumbent }
+
+// Mistakable reports whether trackers may turn a configured priority into one of those two. The others could then not
+// tell an isolated director from a failing one.
+func Mistakable(configured uint8, tracks []vrrp.Tracked) bool {
+	sums := []int{int(configured)}
+	for _, t := range tracks {
+		if t.Weight != 0 && t.Config().Kind == vrrp.TrackFile { // its value multiplies the weight
+			return true
+		}
+		for _, sum := range sums {
+			sums = append(sums, sum+t.Weight, sum-t.Weight) // "reverse" changes the sign
+		}
+		slices.Sort(sums)
+		sums = slices.Compact(sums)
+	}
+	return slices.Contains(sums, int(Newcomer)) || slices.Contains(sums, int(Incumbent))
+}
 
 // Stance is a director's part in one election.
 type Stance struct {

@@ -20,6 +20,7 @@ type drainKernel struct {
 	listening []VIP
 	progress  []Progress
 
+	flow       Flow // of each VIP
 	keepFails  Cause
 	refuses    bool // every Forward
 	scanFails  bool

@@ -36,6 +36,7 @@ type Heard struct {
 type Scanned struct {
 	Source Source
 	Listing
+	Flows  map[netip.Addr]Flow // by VIP, if the Scan has asked
 	Failed bool
 	Cost   time.Duration // CPU time
 }
@@ -99,6 +100,8 @@ type ReadCounters struct{}
 type Scan struct {
 	Source   Source
 	Services Services
+	// Flows asks for the progress of the sockets with remote clients, which makes the scan slower.
+	Flows bool
 }
 
 // Tickle prompts clients for Answers. Each gets a SYN+ACK, which Linux's connection tracking lets pass

@@ -19,13 +19,11 @@ const (
 	KeepMargin = 5 * time.Second
 )
 
-// Keep makes a VIP local without answering for it on the wire. It is repeated at each beat. NotKeeping
-// answers if it fails.
+// Keep makes a VIP local without answering for it on the wire, and keeps the routes of its replies. It is
+// repeated at each beat. NotKeeping answers if it fails.
 type Keep struct {
 	VIP VIP
 	For time.Duration
-	// Clients are a few addresses to which the host must have a route.
-	Clients []netip.Addr
 }
 
 // NotKeeping says that a Keep has failed.
@@ -59,6 +57,8 @@ type finish struct {
 	hasHeir    bool          // a member has been heard with the VIP
 	heirHost   netip.Addr    // of that member
 	servedAt   time.Duration // when that one had announced the VIP, or 0
+	isListed   bool          // see hasListed
+	stall      stall
 	last       *Outcome
 }
 
@@ -69,9 +69,14 @@ func (f *finish) isFinishing() bool { return f.keepsUntil > 0 }
 // in between.
 func (m *Machine) followStanding(v *vip, standing Standing, present bool) {
 	hasLeft := v.standing.isMaster() && !standing.isMaster()
+	if hasLeft {
+		v.movedAt = m.now
+	}
 	switch {
 	case standing.isMaster() && present && v.isFinishing():
 		m.endFinish(v, Outcome{Cause: Returned})
+	case v.isFinishing() && v.present && !present: // its routes have left now
+		m.keep(v)
 	case !hasLeft || v.DrainTime == 0:
 	case standing != Relieved:
 		v.last = &Outcome{Cause: Failed, Connections: v.open}
@@ -81,7 +86,6 @@ func (m *Machine) followStanding(v *vip, standing Standing, present bool) {
 	default:
 		v.finish = finish{keepsUntil: m.now + v.DrainTime, leftAt: m.now}
 		m.drains.begin(v.Instance, false)
-		m.retest(v)
 		m.keep(v)
 	}
 }
@@ -102,19 +106,7 @@ func (m *Machine) stopDrain(v *vip) {
 	m.unforward(v)
 }
 
-// keep names a few clients, because a route may have left with the VIP.
-func (m *Machine) keep(v *vip) {
-	const sample = 8
-	a := Keep{VIP: v.VIP, For: v.keepsUntil - m.now}
-	for _, conns := range v.conns {
-		for _, c := range conns[:min(len(conns), sample)] {
-			if isRemote(c) {
-				a.Clients = append(a.Clients, c.Client().Addr())
-			}
-		}
-	}
-	m.emit(a)
-}
+func (m *Machine) keep(v *vip) { m.emit(Keep{v.VIP, v.keepsUntil - m.now}) }
 
 // advanceFinish ends the drains that are over, and renews the others at each beat.
 func (m *Machine) advanceFinish(isBeat bool) {
@@ -123,6 +115,10 @@ func (m *Machine) advanceFinish(isBeat bool) {
 			continue
 		}
 		heir := m.followHeir(v)
+		m.followFlow(v, heir != nil)
+		if !v.isListed && m.hasListed(v) {
+			v.isListed, m.changed = true, true
+		}
 		if outcome := m.outcomeOf(v, heir); outcome.Cause != "" {
 			m.endFinish(v, outcome)
 		} else if isBeat {
@@ -145,14 +141,15 @@ func (m *Machine) followHeir(v *vip) (heir *listCopy) {
 		}
 		if e.Role == serves && v.servedAt == 0 {
 			v.servedAt = m.now
-			v.rescan() // for the clients that arrived until its announcement
+			m.retest(v) // the firewall may treat the kept address differently
+			v.rescan()  // for the clients that arrived until its announcement
 		}
 	}
 	return heir
 }
 
 // outcomeOf returns why a drain ends now, or the zero value. A successor that has fallen silent ends
-// nothing: its kernel goes on passing packets while its clusterd is upgraded.
+// nothing by that alone: its kernel goes on passing packets while its clusterd is upgraded.
 func (m *Machine) outcomeOf(v *vip, heir *listCopy) Outcome {
 	var obstacle Cause
 	if heir != nil {
@@ -165,24 +162,26 @@ func (m *Machine) outcomeOf(v *vip, heir *listCopy) Outcome {
 		return Outcome{Cause: Deadline}
 	case m.own.pacers[Sockets].failed:
 		return Outcome{Cause: Unlisted}
-	case m.hasFinished(v):
+	case v.open == 0 && m.hasListed(v):
 		return Outcome{Cause: Finished}
 	case obstacle != "" && obstacle != Untested:
 		return Outcome{Cause: obstacle, Node: heir.member}
+	case v.stall.isProven():
+		return Outcome{Cause: Stalled}
 	case !v.hasHeir && m.now-v.leftAt >= successorWait:
 		return Outcome{Cause: NoSuccessor}
 	}
 	return Outcome{}
 }
 
-// hasFinished reports whether scans have found no connection since new clients stopped arriving.
-func (m *Machine) hasFinished(v *vip) bool {
+// hasListed reports whether the list is from scans that began after new clients had stopped arriving.
+func (m *Machine) hasListed(v *vip) bool {
 	began := min(m.own.pacers[Sockets].began, m.own.pacers[Published].began)
 	quietFrom := v.leftAt + successorWait // the successor's notify script may run for long
 	if v.servedAt > 0 {
 		quietFrom = min(quietFrom, v.servedAt+arpSettles)
 	}
-	return v.open == 0 && began >= quietFrom && !m.scanning(v)
+	return began >= quietFrom && !m.scanning(v)
 }
 
 // endFinish closes the connections, unless they may go on because the VIP returns.

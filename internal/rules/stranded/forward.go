@@ -146,6 +146,7 @@ func (m *Machine) advanceForwarding(isBeat bool) {
 			m.dropReused(v)
 			m.choosePassages(v)
 			m.forward(v, isBeat)
+			m.endHold(v)
 			f.hasOwned = v.present && f.stage != unforwarded
 		}
 	}
@@ -199,7 +200,9 @@ func (m *Machine) choosePassages(v *vip) {
 		wanted = append(wanted, p)
 	}
 	for _, p := range f.passages {
-		if p.adopted && m.now < p.until && !m.hearsPort(v, p.mac) {
+		isUnheard := p.adopted && !m.hearsPort(v, p.mac)
+		isNeeded := isUnheard || m.isSecondOwner(p.list, v) && !slices.Contains(wanted, p)
+		if isNeeded && m.now < p.until {
 			wanted = append(wanted, p)
 		}
 	}
@@ -210,6 +213,16 @@ func (m *Machine) choosePassages(v *vip) {
 	}
 	hasChanged := !slices.Equal(wanted, f.passages) || wanted[0].until > f.endsAt || f.from != v.ownMACs()
 	f.passages, f.stale = wanted, f.stale || hasChanged
+}
+
+// isSecondOwner reports whether the director of a copy, which may be nil, is heard with a VIP that this host has
+// too. It may yield again at once, and its connections must not be reset in between.
+func (m *Machine) isSecondOwner(c *listCopy, v *vip) bool {
+	if c == nil || !c.live(m.now) || !v.held() {
+		return false
+	}
+	e := c.entry(v.Addr)
+	return e != nil && e.Role.hasVIP()
 }
 
 func (v *vip) ownMACs() [2]MAC { return [2]MAC{v.ready.Port, v.mac} }

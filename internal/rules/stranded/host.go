@@ -25,13 +25,15 @@ func (Locate) action() {}
 func (Located) event() {}
 
 // locate runs at each beat, because a bond can change its MAC address. An owner is known by its VIP, unless
-// it is a primary or may go on to finish its connections.
+// it is a primary, may go on to finish its connections, or has the VIP on an interface without a MAC address.
 func (m *Machine) locate() {
 	var names []string
 	for _, v := range m.vips {
 		isPrimary, isFormerOwner := v.byDefault && v.role() != away, v.lists() && !v.present
 		mayFinish := v.DrainTime > 0 && v.isLocal()
-		if (isPrimary || isFormerOwner || mayFinish) && !slices.Contains(names, v.Interface) {
+		isOnLoopback := v.present && v.mac == MAC{}
+		isNeeded := isPrimary || isFormerOwner || mayFinish || isOnLoopback
+		if isNeeded && !slices.Contains(names, v.Interface) {
 			names = append(names, v.Interface)
 		}
 	}

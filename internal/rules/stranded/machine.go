@@ -60,6 +60,8 @@ type vip struct {
 	fwd       forwarding
 	request   request
 	refusedAt time.Duration // when the kernel has refused a Forward, or 0
+	movedAt   time.Duration // when the VIP has last left this host, or 0
+	holdEnded bool
 }
 
 func (v *vip) held() bool { return v.standing.isMaster() && v.present }
@@ -110,6 +112,7 @@ func (m *Machine) Step(now time.Duration, ev Event) {
 		m.sought(ev)
 	case Answers:
 		m.release.hear(now, ev)
+		m.hearWitnesses(ev)
 	case Inspection:
 		m.inspected(ev)
 	case TestArrived:

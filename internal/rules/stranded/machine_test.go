@@ -115,7 +115,8 @@ func (b *bench) act(d *director, a Action) {
 	case ReadCounters:
 		b.post(d, d.counters)
 	case Scan:
-		result := Scanned{Source: a.Source, Failed: d.scanFails}
+		result := Scanned{Source: a.Source, Failed: d.scanFails,
+			Flows: map[netip.Addr]Flow{vip4: d.flow, vip6: d.flow}}
 		if a.Source == Sockets {
 			d.scans, result.Cost = d.scans+1, d.scanCost
 			for _, c := range d.sockets {

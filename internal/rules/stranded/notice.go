@@ -71,6 +71,10 @@ type entry struct {
 	Obstacle Cause `json:"no,omitempty"`
 	// Listens asks for a test frame.
 	Listens bool `json:"ask,omitempty"`
+	// Sample is the connection that the frame imitates: the VIP's port and a client. It may be missing.
+	Sample Sample `json:"like,omitzero"`
+	// List is missing unless the VIP has just left the sender.
+	List listState `json:"list,omitempty"`
 
 	keepsUntil time.Duration // from Keeps
 

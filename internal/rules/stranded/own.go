@@ -70,7 +70,8 @@ func (m *Machine) startScans() {
 	o := &m.own
 	for s := range sources {
 		p := &o.pacers[s]
-		p.news = p.news || slices.ContainsFunc(m.vips, (*vip).isFinishing) // a drain waits for the count
+		drains := slices.ContainsFunc(m.vips, (*vip).isFinishing)
+		p.news = p.news || drains // a drain waits for the count
 		urgent := slices.ContainsFunc(m.vips, func(v *vip) bool { return v.outdated[s] })
 		if p.running || !urgent && !(o.counted && p.due(m.now)) {
 			continue
@@ -87,7 +88,7 @@ func (m *Machine) startScans() {
 		if len(services) > 0 {
 			o.asked[s] = services
 			p.start(m.now, o.counters)
-			m.emit(Scan{s, services})
+			m.emit(Scan{s, services, drains && s == Sockets})
 		}
 	}
 	o.counted = false
@@ -98,6 +99,11 @@ func (m *Machine) scanned(ev Scanned) {
 	asked := o.asked[s]
 	o.asked[s] = nil
 	o.pacers[s].finish(ev)
+	for _, v := range m.vips {
+		if s == Sockets && v.isFinishing() {
+			v.stall.flow, v.stall.flowAt = ev.Flows[v.Addr], o.pacers[s].began
+		}
+	}
 	if ev.Failed || ev.equals(o.last[s]) {
 		return
 	}

@@ -8,14 +8,15 @@ import (
 
 // A switch or a hypervisor may drop a frame whose source address is a client's. So an owner tests the path
 // from each other director before it relies on it: its notice says that it listens, and the others send
-// such a frame. One VIP stands for all of its interface and address family.
+// such a frame. See Sample for its way through this host. One VIP stands for all of its interface and address family.
 
 const (
 	// inspectEvery is the interval of looking at this host's interfaces and settings.
 	inspectEvery = 2 * time.Second
 	// testFor covers five notices, each of which is answered with a frame.
 	testFor = 4*beat + 200*time.Millisecond
-	// A path is tested again after retestWorking, or after retestSoon if it has failed.
+	// A path is tested again after retestWorking. After a failure, the tests go on without a pause for retestSoon,
+	// because a link may only have flapped. Then that is their interval.
 	retestWorking, retestSoon = time.Minute, 10 * time.Second
 	// retestInUse is the pause during a drain. If the path breaks, the clients hang for that long plus testFor.
 	retestInUse = 5 * time.Second
@@ -42,13 +43,14 @@ type Listen struct{ VIPs []VIP }
 
 // SendTest sends a frame to a director, from an address that is not this host's.
 type SendTest struct {
-	VIP VIP
-	To  MAC
+	VIP  VIP
+	Like Sample
+	To   MAC
 	// Addr is as in a Passage.
 	Addr netip.Addr
 }
 
-// TestArrived is a captured test frame.
+// TestArrived is a test frame that has passed.
 type TestArrived struct {
 	VIP  netip.Addr
 	From MAC
@@ -74,7 +76,8 @@ type testedPath struct {
 	from     MAC
 	obstacle Cause
 	dueAt    time.Duration
-	asked    bool // by the running round
+	failedAt time.Duration // when it became Blocked
+	asked    bool          // by the running round
 }
 
 // round is the running test of all paths that are due.
@@ -176,12 +179,21 @@ func (m *Machine) endRound() {
 	for _, c := range m.copies {
 		for _, p := range c.paths {
 			if p.asked && c.live(m.now) && c.steadySince <= m.round.endsAt-testFor {
-				p.obstacle, p.dueAt = Blocked, m.now+retestSoon
+				p.fail(m.now)
 			}
 			p.asked = false
 		}
 	}
 	m.round = round{}
+}
+
+func (p *testedPath) fail(now time.Duration) {
+	if p.obstacle != Blocked {
+		p.obstacle, p.failedAt = Blocked, now
+	}
+	if now-p.failedAt >= retestSoon {
+		p.dueAt = now + retestSoon
+	}
 }
 
 func (m *Machine) beginRound() {
@@ -230,7 +242,7 @@ func (m *Machine) sendTests(c *listCopy) {
 		v := m.byAddr[e.VIP]
 		canSend := v != nil && v.DrainTime > 0 && v.ready.Port != MAC{}
 		if e.Listens && len(e.Port) == len(MAC{}) && canSend {
-			m.emit(SendTest{v.VIP, MAC(e.Port), e.addrOnPort()})
+			m.emit(SendTest{v.VIP, e.Sample.of(v), MAC(e.Port), e.addrOnPort()})
 		}
 	}
 }
@@ -256,4 +268,8 @@ func (m *Machine) describeDrain(v *vip, e *entry) {
 	}
 	e.Obstacle = v.obstacle()
 	e.Listens = slices.ContainsFunc(m.round.vips, func(o VIP) bool { return o.Addr == v.Addr })
+	if e.Listens {
+		e.Sample = m.sampleOf(v)
+	}
+	e.List = m.listStateOf(v)
 }

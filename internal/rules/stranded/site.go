@@ -37,6 +37,8 @@ type VIP struct {
 	// byDefault says that no line asks for the release. It then needs proof that the former owner is no primary.
 	byDefault bool
 	balanced  []uint16 // the TCP ports of LVS; 0 stands for all
+	// takeoverTime is more than a backup needs to replace a dead owner.
+	takeoverTime time.Duration
 }
 
 // SiteOf returns the VIPs of the instances with release_clients, which drain_connections implies. A
@@ -62,7 +64,8 @@ func SiteOf(c *config.Config) (s Site) {
 				s.Omitted++
 			default:
 				byDefault := drainTime == 0 && !c.Cluster.ReleasesClients(in.Name, false)
-				s.add(VIP{a, in.Name, in.Interface.V, drainTime, in.DevOf(v), byDefault, balancedPorts(c, a)})
+				s.add(VIP{a, in.Name, in.Interface.V, drainTime, in.DevOf(v), byDefault, balancedPorts(c, a),
+					4 * in.AdvertInt.V})
 			}
 			seen[a] = true
 		}

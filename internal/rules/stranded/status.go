@@ -55,11 +55,12 @@ const (
 	Failed       Cause = "failed"        // the former owner was not healthy
 	NoSuccessor  Cause = "no-successor"  // no member is known to have the VIP
 	Untested     Cause = "untested"      // the path has no result yet
-	Blocked      Cause = "blocked"       // the test packets do not arrive
+	Blocked      Cause = "blocked"       // the test packets do not arrive, or get no reply
+	Stalled      Cause = "stalled"       // the connections make no progress
 	NotEthernet  Cause = "not-ethernet"  // the VIP's interface has no MAC address
 	NoForwarding Cause = "no-forwarding" // the other director cannot set up its nftables rules
-	NotSilent    Cause = "not-silent"    // this host would go on answering ARP for the VIP
-	NotKept      Cause = "not-kept"      // this host cannot keep the VIP, or has no route from it
+	NotSilent    Cause = "not-silent"    // this host cannot set up the rule that keeps the VIP out of ARP
+	NotKept      Cause = "not-kept"      // this host cannot keep the VIP
 	Unlisted     Cause = "unlisted"      // this host cannot list its connections
 	Unconfigured Cause = "unconfigured"  // the other director does not run drain_connections for the VIP
 )
@@ -83,7 +84,11 @@ func (c Cause) Explain(former, successor string) string {
 		return "the path from " + successor + " to " + former + " has not been tested yet"
 	case Blocked:
 		return "packets with a client's address do not get from " + successor + " to " + former +
-			"; look for port security or anti-spoofing on the switch or hypervisor"
+			" and back; look for port security or anti-spoofing on the switch or hypervisor, and at the firewall, " +
+			"rp_filter and routes of " + former
+	case Stalled:
+		return "the connections made no progress; check the firewall and the routes of " + former +
+			", and the path to it from " + successor
 	case NotEthernet:
 		return "the VIP is not on an Ethernet interface on both directors"
 	case NoForwarding:
@@ -91,7 +96,7 @@ func (c Cause) Explain(former, successor string) string {
 	case NotSilent:
 		return former + " would go on answering ARP for the VIP; see clusterctl status"
 	case NotKept:
-		return former + " cannot reach the clients without the VIP's addresses and routes; see its log"
+		return former + " cannot keep the VIP on lo; see its log"
 	case Unlisted:
 		return former + " cannot list its connections; see clusterctl status"
 	case Unconfigured:

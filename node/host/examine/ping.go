@@ -36,7 +36,9 @@ func try(ctx context.Context, p *doctor.Path) {
 	if p.Answers = ping(100); !p.Answers {
 		return
 	}
-	if n := answers(100, many); ctx.Err() == nil {
+	n, err := echo.Send(ctx, p.Addr, echo.Series{Count: many, Size: 100, Every: pingEvery,
+		Timeout: pingLimit + many*pingEvery})
+	if err == nil && ctx.Err() == nil { // a starved process has not sent all pings in time
 		p.Lost = 100 * (many - n) / many
 	}
 	// On a starved host any reply can be late. The MTU is at fault only if small packets pass between the large ones.

@@ -271,7 +271,7 @@ func VMACSettings(v node.VMAC) []Setting {
 	// With any rp_filter, an interface without an address takes no packets. A former owner that keeps the VIP
 	// would otherwise reset the new owner's clients whenever a switch floods their frames.
 	if v.Drains {
-		list[4].Value, list = "2", append(list, Setting{own("ipv4", "arp_announce"), "2"})
+		list[4].Value = "2"
 	}
 	list = append(list, Setting{own("ipv6", "addr_gen_mode"), "1"}) // no address of its own
 	if v.IPv6 {

@@ -99,8 +99,7 @@ func (i *instance) listHeld() (all []event.Held) {
 	own := event.Held{Instance: i.cfg.Name, VRID: i.cfg.VRID.V, Interface: i.cfg.Interface.V, IPv6: i.is6(),
 		Sequence: i.start.sequence, Interval: i.cfg.AdvertInt.V}
 	if i.m.State() == vrrp.Master {
-		own.Owned = &event.Owned{Since: i.last.at, Reason: i.last.reason, Detail: i.last.detail,
-			Isolated: i.m.Limits().Isolated}
+		own.Owned = &event.Owned{Since: i.last.at, Reason: i.last.reason, Detail: i.last.detail}
 	}
 	for _, t := range i.host.state.Held() {
 		all = append(all, heldWith(own, t))

@@ -31,6 +31,9 @@ func (e *Elector) claimed(ev event.Claimed) {
 			if v.Prefix.Addr() != ev.Addr || e.parent(i.dev(v)) != ev.Interface {
 				continue
 			}
+			if e.now < i.second.probesUntil { // see askGateway
+				i.second.announceAt = 0
+			}
 			who, peer := "another host", ""
 			if at := slices.IndexFunc(e.routers.rows,
 				func(r *routerRow) bool { return r.known && r.MAC == ev.MAC }); at >= 0 {

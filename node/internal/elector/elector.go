@@ -47,6 +47,7 @@ type Elector struct {
 	peers          *peers.View
 	masters        masters
 	neighbours     neighbours
+	gateways       []gatewayWatch
 	overrides      overrides
 	leases         leases
 	crashLoop      crashLoop
@@ -127,7 +128,9 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.Sought:
 		e.probeSegment(ev.PeerQuery)
 	case event.Answered:
-		e.neighbourAnswered(ev)
+		e.heardHost(ev.Interface)
+	case event.GatewayAnswered:
+		e.gatewayAnswered(ev)
 	case event.PingReply:
 		e.peers.Ping(e.now, ev)
 		e.applyFindings()
@@ -216,6 +219,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.beginSync()
 	}
 	e.askNeighbours()
+	e.askGateways()
 	e.updateSyncDaemons()
 	e.applyLeases()
 	e.renewLeaseFence()
@@ -267,6 +271,9 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 	consider(e.fence.deadline())
 	askAt, asks := e.neighbours.monitor.Deadline()
 	consider(max(askAt, e.now), asks) // a deadline in the past would make the driver report a stall
+	for _, g := range e.gateways {
+		consider(g.due, true)
+	}
 	for _, c := range e.peers.Contacts() {
 		consider(c.Deadline(), true)
 	}

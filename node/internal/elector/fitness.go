@@ -96,7 +96,6 @@ func (i *instance) hearOwner(e *Elector, p vrrp.Packet) {
 	if i.m.State() != vrrp.Backup || i.m.Master() != p.Src || priority == vrrp.PriorityStop {
 		return
 	}
-	i.askTruePriority(e, p.Src, priority)
 	if priority = i.truePriority(e, p.Src, priority); r.src != p.Src {
 		*r = rival{src: p.Src, priority: priority}
 	}
@@ -156,7 +155,6 @@ func (i *instance) endsBoost(e *Elector) bool {
 }
 
 func (i *instance) ownerAnswered(e *Elector, a peers.OwnerFitness) {
-	i.isolated.answer, i.isolated.answeredAt = a, e.now
 	r := &i.rival
 	if r.src != a.Master {
 		*r = rival{src: a.Master, priority: a.Priority}

@@ -196,6 +196,7 @@ func (i *instance) evaluate(e *Elector) {
 	i.own.passed = i.own.passed || d.Override == i.own.override && !d.CheckFails
 	sum := d.Priority
 	i.best, i.lowered, i.own.failing = sum.Best, sum.Lowered, sum.Failing
+	i.peers.Lowered = sum.Priority < sum.Best
 	startsFresh := !adopt && !successor && !i.started
 	if startsFresh && sum.Waiting && e.host.suspended == "" {
 		return // it might have to start in FAULT
@@ -232,9 +233,6 @@ func (i *instance) evaluate(e *Elector) {
 		inherited := len(i.host.state.Held()) > 0
 		i.started = true
 		i.updateMembers(e)
-		if adopt && i.start.owned != nil && i.start.owned.Isolated > 0 {
-			i.resumeIsolation(e, i.start.owned.Isolated)
-		}
 		i.react(e, nil)
 		start.Faulty, start.Forbidden = len(i.faults) > 0, i.m.Limits().Forbid != ""
 		start.GroupMaster = i.group != nil && i.group.othersMaster(i)
@@ -385,7 +383,7 @@ func (i *instance) tick(e *Elector, due time.Duration, advertsRead bool) {
 	e.applyFindings()
 	if advertsRead {
 		i.peers.Tick(e.now)
-		i.checkOverdue(e)
+		i.checkLink(e)
 	}
 	i.step(e, vrrp.Tick{})
 }
@@ -402,7 +400,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		}
 		e.leaseFence.stale = e.leaseFence.stale || i.fence.armed
 		i.sentAdvert(e)
-		i.checkRoutinely(e)
+		i.seekOtherOwner(e)
 		e.emit(event.SendAdvert{Interface: i.cfg.Interface.V, Packet: a.Packet, MAC: i.advertMAC(a.Packet)})
 		i.suppressForeign(e) // also after priority 0, or a foreign router would take over
 		if a.Packet.Proto == vrrp.ProtocolAH {
@@ -415,6 +413,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		if !i.start.adopting && len(i.host.state.Held()) == 0 {
 			i.suppressResets(e, event.SuppressResets{For: quietAfterTakeover})
 			i.expectFinisher(e)
+			i.watchGateways(e)
 		}
 		i.acquire(e)
 		e.fence.changed = true

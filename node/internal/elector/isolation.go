@@ -1,12 +1,12 @@
 package elector
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 	"time"
 
+	"quorate/config"
 	"quorate/internal/rules/isolation"
 	"quorate/node/internal/event"
 	"quorate/node/internal/peers"
@@ -14,44 +14,28 @@ import (
 	"quorate/vrrp"
 )
 
-// routineEvery spaces an owner's checks that it still reaches a host. They go with its adverts, which saves a
-// wake-up, and take turns among the interfaces.
-const routineEvery = 900 * time.Millisecond
-
-// takeoverTraffic is for how long after a takeover the checks are half as frequent. The announcements, the probes that
-// follow them and the kernel's requests for the dead owner then use up much of a switch's ARP limit.
-const takeoverTraffic = 6 * time.Second
-
 // neighbours is the director's part of package isolation.
 type neighbours struct {
-	monitor   isolation.Monitor
-	routineAt time.Duration // not before
-	turn      int
-	changed   bool // the instances have to look at the monitor
+	monitor isolation.Monitor
+	changed bool // the instances have to look at the monitor
 }
 
 // isolated is an instance's part.
 type isolated struct {
 	watched    bool // see policy.Decision.WatchLink
+	alone      bool // it has heard nobody since its start or fault
+	checked    bool // the monitor has been asked since then
 	is         bool // see policy.Isolation
 	incumbent  bool
-	settled    bool // it has served, or heard another MASTER, since its start or fault
 	since      time.Duration
-	met        time.Duration      // when it last learned of another MASTER
-	answer     peers.OwnerFitness // the last one, see truePriority
-	answeredAt time.Duration
 	suppressed time.Duration // see spareOthersClients
-	checked    time.Duration // when it last asked because of overdue adverts
 }
 
-// stances returns the stances of all directors, or nil if one is unknown.
+// stances returns the stances of the directors that run the instance.
 func (i *instance) stances(e *Elector) []isolation.Stance {
 	all := []isolation.Stance{isolation.StanceOf(i.cfg)}
 	for _, m := range e.peers.Members {
-		s, runs := m.Stances[i.cfg.Name]
-		if m.Stances == nil { // an older release would preempt an owner that is only deaf
-			return nil
-		} else if runs {
+		if s, runs := m.Stances[i.cfg.Name]; runs {
 			all = append(all, s)
 		}
 	}
@@ -65,182 +49,103 @@ func (i *instance) isolation(e *Elector) policy.Isolation {
 		return in
 	}
 	for _, m := range i.movesWith() {
-		lost := int(m.best) - int(m.m.Priority())
-		outranks := func(n event.Neighbour) bool {
-			return int(n.Stances[m.cfg.Name].Priority) > m.cfg.Priority.V-lost
-		}
+		hasBest := m.m.Priority() == m.best && m.own.override == nil
 		in.Incumbent = in.Incumbent || m.isolated.incumbent
-		in.Weakened = in.Weakened || lost > 0 && slices.ContainsFunc(e.peers.Members, outranks)
+		in.Unannounced = in.Unannounced || slices.ContainsFunc(m.all, func(v config.Address) bool {
+			l := e.links[m.dev(v)]
+			return l != nil && l.MAC == [6]byte{}
+		})
+		in.Unclear = in.Unclear || !hasBest || isolation.Mistakable(uint8(m.cfg.Priority.V), m.own.tracks)
 	}
 	return in
 }
 
-// notifiesBackup reports whether a program of the user's learns that the instance steps down.
-func (i *instance) notifiesBackup() bool {
-	inGroup := i.group != nil && cmp.Or(i.group.cfg.NotifyBackup, i.group.cfg.Notify) != nil
-	return inGroup || hasFifo(i.global) || cmp.Or(i.cfg.NotifyBackup, i.cfg.Notify) != nil
-}
-
 // truePriority returns the priority of a member whose advert says that it is isolated. Any other priority is
-// returned as it is. If weights can explain the low priority, the owner may be failing, and only its own
-// answer counts.
+// returned as it is. Members run one file, so that one has this director's trackers.
 func (i *instance) truePriority(e *Elector, src netip.Addr, advertised uint8) uint8 {
-	if advertised != isolation.Newcomer && advertised != isolation.Incumbent {
+	if !isolation.IsLow(advertised) {
 		return advertised
 	}
 	configured := e.peers.Members.Stance(src, i.cfg.Name).Priority
-	if int(configured)-i.mostLost() > int(advertised) {
-		return configured
+	if configured == 0 || isolation.Mistakable(configured, i.own.tracks) {
+		return advertised
 	}
-	if a := i.isolated.answer; a.Master == src && e.now-i.isolated.answeredAt < i.m.MasterDownInterval() {
-		return a.Priority
-	}
-	return advertised
+	return vrrp.Evaluate(configured, i.own.tracks).Best
 }
 
-// mostLost returns how far the trackers can lower a priority.
-func (i *instance) mostLost() (sum int) {
-	for _, t := range i.own.tracks {
-		if sum += max(t.Weight, -t.Weight); t.Weight != 0 && t.Config().Kind == vrrp.TrackFile {
-			return vrrp.PriorityOwner
-		}
-	}
-	return sum
-}
-
-// askTruePriority follows an advert of the owner.
-func (i *instance) askTruePriority(e *Elector, src netip.Addr, advertised uint8) {
-	isLow := advertised == isolation.Newcomer || advertised == isolation.Incumbent
-	if isLow && i.isolated.watched && i.mostLost() > 0 {
-		i.peers.AskFitness(e.now, src)
-	}
-}
-
-// watchesLink reports whether the instance needs to know if its interface reaches other hosts. With notify
-// scripts, that is so only after a start or a fault: a cut must not run a script on a director where
-// keepalived would run none.
+// watchesLink reports whether the instance needs to know if its interface reaches other hosts.
 func (i *instance) watchesLink() bool {
-	if elects := i.m.State() == vrrp.Master || i.m.State() == vrrp.Backup; !i.isolated.watched || !elects {
-		return false
-	}
-	scripted := func(m *instance) bool { return m.isolated.settled && m.notifiesBackup() }
-	return !slices.ContainsFunc(i.movesWith(), scripted)
+	elects := i.m.State() == vrrp.Master || i.m.State() == vrrp.Backup
+	return i.isolated.watched && i.isolated.alone && elects
 }
 
-// checkLink asks for hosts on the interfaces of the instance and its sync group.
-func (i *instance) checkLink(e *Elector) {
-	for _, m := range i.movesWith() {
-		l := e.links[m.cfg.Interface.V]
-		var directors []netip.Addr
-		for _, n := range e.peers.Members {
-			addrs := append([]netip.Addr{n.Host}, n.Sources...)
-			if at := slices.IndexFunc(addrs, l.onLink); at >= 0 {
-				directors = append(directors, addrs[at])
-			}
-		}
-		e.neighbours.monitor.Check(e.now, l.Name, directors)
-	}
-}
-
-// linkCheckTime returns when a backup asks for hosts: once, after one and a half missed adverts. It then
+// linkCheckTime returns when the instance starts to listen for hosts: after one and a half missed adverts. It then
 // knows which priority its first advert must have.
 func (i *instance) linkCheckTime() time.Duration {
-	heard := max(i.isolated.met, i.last.at)
-	if i.m.State() != vrrp.Backup || i.isolated.checked > heard || !i.watchesLink() {
+	if i.isolated.checked || !i.watchesLink() {
 		return never
 	}
-	return heard + i.m.MasterInterval()*3/2
+	return i.listensSince + i.cfg.AdvertInt.V*3/2
 }
 
-func (i *instance) checkOverdue(e *Elector) {
-	if i.linkCheckTime() <= e.now {
-		i.isolated.checked = e.now
-		i.checkLink(e)
-	}
-}
-
-// checkRoutinely follows each advert of this director.
-func (i *instance) checkRoutinely(e *Elector) {
-	n := &e.neighbours
-	if !i.watchesLink() {
+func (i *instance) checkLink(e *Elector) {
+	if i.linkCheckTime() > e.now {
 		return
 	}
-	state, _ := n.monitor.State(i.cfg.Interface.V)
-	n.changed = n.changed || state == isolation.Silent
-	if state == isolation.Meeting && i.isolated.is { // adverts may not pass yet, or never
+	l := e.links[i.cfg.Interface.V]
+	var directors []netip.Addr
+	for _, n := range e.peers.Members {
+		addrs := append([]netip.Addr{n.Host}, n.Sources...)
+		if at := slices.IndexFunc(addrs, l.onLink); at >= 0 {
+			directors = append(directors, addrs[at])
+		}
+	}
+	i.isolated.checked = true
+	e.neighbours.monitor.Check(l.Name, directors)
+}
+
+// seekOtherOwner follows each advert of this director, which may not pass yet when the port has just opened.
+func (i *instance) seekOtherOwner(e *Elector) {
+	if i.isolated.is && e.neighbours.monitor.State(i.cfg.Interface.V) == isolation.Meeting {
 		i.peers.Announce(e.now)
 	}
-	if i.spareOthersClients(e); e.now < n.routineAt {
+}
+
+// heardHost takes a packet that ends the silence of an interface.
+func (e *Elector) heardHost(link string) {
+	if !e.neighbours.monitor.Heard(e.now, link) {
 		return
 	}
-	n.routineAt = e.now + routineEvery
-	if i.isolated.met != 0 && e.now-i.m.Since() < takeoverTraffic {
-		n.routineAt += routineEvery
-	}
-	if owners := e.watchingOwners(); len(owners) > 0 {
-		n.turn++
-		owners[n.turn%len(owners)].checkLink(e)
-	}
-}
-
-// watchingOwners returns one MASTER for each interface that is watched.
-func (e *Elector) watchingOwners() (list []*instance) {
+	e.neighbours.changed = true
 	for _, i := range e.instances {
-		beside := func(o *instance) bool { return o.cfg.Interface.V == i.cfg.Interface.V }
-		if i.m.State() == vrrp.Master && i.watchesLink() && !slices.ContainsFunc(list, beside) {
-			list = append(list, i)
+		if i.m.State() == vrrp.Master && i.cfg.Interface.V == link && i.isolated.is {
+			i.step(e, vrrp.Reassert{}) // another owner answers an advert at once
 		}
 	}
-	return list
-}
-
-func (e *Elector) neighbourAnswered(ev event.Answered) {
-	n := &e.neighbours
-	was, _ := n.monitor.State(ev.Interface)
-	n.monitor.Answered(e.now, ev.Interface, ev.Addr)
-	state, _ := n.monitor.State(ev.Interface)
-	n.changed = n.changed || was != isolation.Doubted
-	for _, i := range e.instances {
-		switch {
-		case i.m.State() != vrrp.Master || i.cfg.Interface.V != ev.Interface:
-		case !i.isolated.is:
-			i.isolated.incumbent, i.isolated.settled = true, true
-		case was != state: // another owner answers an advert at once
-			i.step(e, vrrp.Reassert{})
-		}
-	}
-}
-
-// resumeIsolation runs before an instance adopts the VIPs of a worker that advertised a low priority.
-func (i *instance) resumeIsolation(e *Elector, priority uint8) {
-	i.isolated.is, i.isolated.since, i.isolated.incumbent = true, e.now, priority == isolation.Incumbent
-	i.checkLink(e)
-	e.neighbours.monitor.Resume(e.now, i.cfg.Interface.V)
 }
 
 // updateIsolation follows each transition.
 func (i *instance) updateIsolation(e *Elector, t vrrp.Transition) {
-	state, _ := e.neighbours.monitor.State(i.cfg.Interface.V)
+	s := &i.isolated
 	if t.From == vrrp.Init || t.From == vrrp.Fault {
-		i.isolated.settled = false
+		s.alone, s.checked = true, false
 	}
-	if t.To == vrrp.Master && state == isolation.Connected {
-		i.isolated.incumbent, i.isolated.settled = true, true
+	if t.From == vrrp.Master && !s.is {
+		s.incumbent = true
 	}
 	if t.Reason == vrrp.ReasonIsolated {
 		i.metMaster(e)
 	}
-	e.neighbours.changed = e.neighbours.changed || i.isolated.is
+	e.neighbours.changed = e.neighbours.changed || s.checked && s.alone
 }
 
 // metMaster records that another router is MASTER.
 func (i *instance) metMaster(e *Elector) {
-	i.isolated.met = e.now
 	if i.m.State() != vrrp.Master {
-		i.isolated.incumbent, i.isolated.settled = false, i.m.State() == vrrp.Backup
-		e.neighbours.changed = e.neighbours.changed || i.isolated.is
+		i.isolated.incumbent, i.isolated.alone = false, false
 	}
-	e.neighbours.monitor.Heard(e.now, i.cfg.Interface.V)
+	changed := e.neighbours.monitor.Heard(e.now, i.cfg.Interface.V)
+	e.neighbours.changed = e.neighbours.changed || changed || i.isolated.is
 }
 
 // breakTie follows an advert, which the protocol ignores if it has this master's own low priority.
@@ -250,8 +155,8 @@ func (i *instance) breakTie(e *Elector, src netip.Addr, advertised uint8) {
 	}
 }
 
-// expectReturn has a MASTER announce once more after the advert of an isolated one. Until that one has
-// removed the VIPs, its packets can undo the first announcement.
+// expectReturn has a MASTER announce once more after the advert of an isolated or drained one. Until that one
+// has removed the VIPs, its packets can undo the first announcement.
 func (i *instance) expectReturn(e *Elector, priority uint8) {
 	const removal = 250 * time.Millisecond
 	isLow := priority != vrrp.PriorityStop && priority <= isolation.Incumbent
@@ -263,63 +168,59 @@ func (i *instance) expectReturn(e *Elector, priority uint8) {
 // askNeighbours runs at the end of each step.
 func (e *Elector) askNeighbours() {
 	n := &e.neighbours
-	if at, wanted := n.monitor.Deadline(); wanted && at <= e.now {
-		n.monitor.Keep(func(name string) bool {
-			return slices.ContainsFunc(e.instances,
-				func(i *instance) bool { return i.watchesLink() && i.cfg.Interface.V == name })
-		})
-		if a, due := n.monitor.Next(e.now); due {
-			e.emit(event.AskNeighbour(a))
-		}
-		if n.monitor.Missed() { // the interfaces may share a port
-			for _, i := range e.watchingOwners() {
-				i.checkLink(e)
-			}
-		}
-		n.changed = true
-	}
-	if !n.changed {
+	at, wanted := n.monitor.Deadline()
+	isDue := wanted && at <= e.now
+	if !isDue && !n.changed {
 		return
 	}
 	n.changed = false
+	vips := map[string][]netip.Addr{} // by watched interface
+	for _, i := range e.instances {
+		if link := i.cfg.Interface.V; i.watchesLink() {
+			vips[link] = append(vips[link], i.addrs()...)
+		}
+	}
+	n.monitor.Keep(func(link string) bool { return len(vips[link]) > 0 })
+	if isDue {
+		if a, asks := n.monitor.Next(e.now); asks {
+			e.emit(event.AskNeighbour{Ask: a, VIPs: vips[a.Interface]})
+		}
+	}
+	e.applyIsolation()
+}
+
+// applyIsolation gives the monitor's states to the instances. A sync group is isolated only if all its members are,
+// because one working interface is enough to prevent a second owner.
+func (e *Elector) applyIsolation() {
+	state := func(i *instance) isolation.State { return e.neighbours.monitor.State(i.cfg.Interface.V) }
+	reaches := func(i *instance) bool { return !i.watchesLink() || state(i) < isolation.Silent }
 	var changed []*instance
 	for _, i := range e.instances {
-		if is := i.isIsolated(e); is != i.isolated.is {
+		if i.isolated.checked && state(i) == isolation.Connected {
+			i.isolated.alone = false
+		}
+		if is := !slices.ContainsFunc(i.movesWith(), reaches); is != i.isolated.is {
+			i.isolated.is, i.isolated.since = is, e.now
 			changed = append(changed, i)
 		}
 	}
 	for _, i := range changed { // only now, so that the members of a sync group agree
-		i.isolated.is, i.isolated.since = !i.isolated.is, e.now
-	}
-	for _, i := range changed {
 		i.react(e, nil)
+	}
+	for _, i := range e.instances {
 		i.spareOthersClients(e)
-		e.emit(event.Remember{})
 	}
 }
 
-// isIsolated implements policy.Isolation.Is. In a sync group it must hold for all members, because one
-// working interface is enough to prevent a second owner.
-func (i *instance) isIsolated(e *Elector) bool {
-	return !slices.ContainsFunc(i.movesWith(), func(m *instance) bool {
-		state, since := e.neighbours.monitor.State(m.cfg.Interface.V)
-		switch {
-		case !m.watchesLink() || state == isolation.Connected || state == isolation.Doubted:
-			return true
-		case m.m.State() == vrrp.Backup:
-			return m.isolated.met >= since
-		}
-		// An owner keeps its priority until its backups have missed enough adverts to take over.
-		adverts := time.Duration(cmp.Or(m.cfg.DownTimerAdverts.V, 3))
-		replaced := m.peers.LastSent()-since >= (adverts-1)*m.cfg.AdvertInt.V-vrrp.CrossingTime
-		return !m.isolated.is && (state != isolation.Silent || !replaced)
-	})
+// hearsNobody reports whether the instance holds the VIPs with the low priority, and no packet has arrived yet.
+func (i *instance) hearsNobody(e *Elector) bool {
+	isLow := i.m.State() == vrrp.Master && i.m.Advertised() < i.m.Priority()
+	return isLow && e.neighbours.monitor.State(i.cfg.Interface.V) == isolation.Silent
 }
 
 // reachesNobody is the remark that explains the low priority in the adverts.
 func (i *instance) reachesNobody(e *Elector) (c event.Condition, is bool) {
-	state, _ := e.neighbours.monitor.State(i.cfg.Interface.V)
-	if i.m.State() != vrrp.Master || i.m.Advertised() == i.m.Priority() || state != isolation.Silent {
+	if !i.hearsNobody(e) {
 		return c, false
 	}
 	return event.Condition{Kind: event.EventVRRPIsolated, Subject: i.cfg.Name, Remark: true,

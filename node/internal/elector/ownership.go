@@ -97,7 +97,7 @@ func (i *instance) input(e *Elector) policy.Input {
 		Router: policy.Router{State: i.m.State(), Priority: i.m.Priority(), HasMaster: i.m.Master().IsValid(),
 			MasterPriority: i.truePriority(e, i.m.Master(), i.m.MasterPriority()),
 			Replaced:       i.isReplaced(), Delays: e.now-i.last.at < i.cfg.PreemptDelay.V,
-			CannotSend: i.m.SendFailure() != "" && !i.m.Undelivered()},
+			CannotSend: i.m.CannotSend()},
 		Director: policy.Director{CrashLoop: e.crashLoop.on, UnconfirmedSince: e.sync.since,
 			PushStaged: e.generations.Staged != nil},
 		Contest:     i.contest(e),

@@ -26,22 +26,27 @@ func (i *instance) suppressResets(e *Elector, a event.SuppressResets) {
 }
 
 func (i *instance) emitSuppression(e *Elector, a event.SuppressResets) {
-	for _, v := range i.vips() {
-		a.VIPs = append(a.VIPs, v.Prefix.Addr())
-	}
+	a.VIPs = i.addrs()
 	e.emit(a)
 }
 
-// spareOthersClients follows each advert of an isolated master. When its port opens, a packet from the VIP
-// can draw the clients of the true owner here for a moment. A new master does not suppress resets yet: its
+// addrs returns the VIPs without their masks.
+func (i *instance) addrs() (list []netip.Addr) {
+	for _, v := range i.vips() {
+		list = append(list, v.Prefix.Addr())
+	}
+	return list
+}
+
+// spareOthersClients runs while an isolated master waits for its first packet. When its port opens, a packet from the
+// VIP can draw the clients of the true owner here for a moment. A new master does not suppress resets yet: its
 // clients may be arriving.
 func (i *instance) spareOthersClients(e *Elector) {
-	const margin = 1500 * time.Millisecond
-	isNew := e.now-i.m.Since() < 2*i.cfg.AdvertInt.V && i.m.LastReason() != vrrp.ReasonStartup
-	mayHaveRival := i.m.State() == vrrp.Master && i.m.Advertised() < i.m.Priority()
-	if mayHaveRival && !isNew && e.now-i.isolated.suppressed >= routineEvery {
+	const every, lasts = time.Second, 2500 * time.Millisecond
+	isNew := e.now-i.m.Since() < 2*i.cfg.AdvertInt.V
+	if i.hearsNobody(e) && !isNew && e.now-i.isolated.suppressed >= every {
 		i.isolated.suppressed = e.now
-		i.emitSuppression(e, event.SuppressResets{For: i.cfg.AdvertInt.V + margin})
+		i.emitSuppression(e, event.SuppressResets{For: lasts})
 	}
 }
 

@@ -230,6 +230,7 @@ type secondMaster struct {
 	finished       time.Duration // see notifySecondOwner
 	announceAt     time.Duration // see announceAgain; 0 if nothing is due
 	afterReturn    bool          // that is for expectReturn
+	probesUntil    time.Duration // see askGateway
 	missedTakeover time.Duration // the last takeover for which armAfterMissedTakeover has set that
 }
 
@@ -291,6 +292,10 @@ func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 	switch {
 	case i.m.Advertised() < i.m.Priority(): // it is isolated, and about to yield
 		return false
+	case e.now < i.second.probesUntil: // it may be the second owner
+		return false
+	case i.cannotServe(e) && (e.isMember(ev.MAC) || len(e.peers.Members) == 0):
+		return false
 	case i.replacedMaster(e).IsValid() || i.second.won > 0 && e.now-i.second.won < i.cfg.AdvertInt.V:
 		return true
 	case len(e.peers.Members) == 0 && i.outrankedBy(e, ev.MAC):
@@ -306,11 +311,15 @@ func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 	return e.now-i.second.answeredMember < claimDelay // the replies for all VIPs of the instance come together
 }
 
-// inElection reports whether another router's advert was accepted just now, this owner's adverts do
-// not get out, its own announcements after the takeover are not over yet, or its last advert is so
+// cannotServe reports whether this host has a fault for which another director may have taken the clients.
+func (i *instance) cannotServe(e *Elector) bool {
+	return i.m.SendFailure() != "" || i.fitness(e).Host.Len() > 0
+}
+
+// inElection reports whether another router's advert was accepted just now, this owner's own announcements after the takeover are not over yet, or its last advert is so
 // recent that an announcement is probably a better master's answer to it.
 func (i *instance) inElection(e *Elector) bool {
-	return i.peers.HearsRouter(e.now) || i.m.SendFailure() != "" || e.now-i.last.at < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V ||
+	return i.peers.HearsRouter(e.now) || e.now-i.last.at < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V ||
 		e.now-i.peers.LastSent() < i.cfg.AdvertInt.V/20
 }
 

@@ -105,8 +105,6 @@ type Owned struct {
 	Since  time.Duration `json:"since"` // instant
 	Reason string        `json:"reason"`
 	Detail string        `json:"detail"`
-	// Isolated is the low priority that the owner advertises because it reaches no host, or 0.
-	Isolated uint8 `json:"isolated,omitempty"`
 }
 
 // Thing returns the resource.

@@ -253,7 +253,7 @@ const (
 	EventVRRPInit EventKind = "vrrp.init"
 	// The owner's advert interval differs from this director's setting.
 	EventVRRPInterval EventKind = "vrrp.interval"
-	// This director is MASTER, but no other host answers it on the instance's interface.
+	// This director is MASTER, but has received nothing on the instance's interface since its start or fault.
 	EventVRRPIsolated EventKind = "vrrp.isolated"
 	// The owner's vrrp worker stalled, so its adverts were late.
 	EventVRRPLapse EventKind = "vrrp.lapse"

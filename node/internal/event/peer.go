@@ -52,7 +52,7 @@ type Neighbour struct {
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Keeps lists the instances that it owns with local changes, which this director must not preempt.
 	Keeps []string `json:"keeps,omitempty"`
-	// Stances has its part in each election, by instance; nil from an older release.
+	// Stances has its part in each election, by instance.
 	Stances map[string]isolation.Stance `json:"stances,omitempty"`
 	// Mortal has no effect. Release 0.7.0 stored it.
 	Mortal bool `json:"mortal,omitempty"`
@@ -70,10 +70,20 @@ type AskSegment struct {
 	Addr      netip.Addr
 }
 
-// AskNeighbour sends an ARP request or a neighbour solicitation from one of the host's own addresses. A reply
-// arrives as Answered. So does a request that the driver cannot send, but without Addr. Only an Elector whose
-// Neighbours have Stances asks.
-type AskNeighbour isolation.Ask
+// AskNeighbour performs isolation.Ask. The first packet is reported as Answered.
+type AskNeighbour struct {
+	isolation.Ask
+	VIPs []netip.Addr // at least one
+}
+
+// AskGateway sends an ARP request or a neighbour solicitation to the default gateway of a VIP.
+type AskGateway struct {
+	Interface string
+	VIP       netip.Addr
+}
+
+// GatewayAnswered is the reply. It also says that there is no gateway to ask.
+type GatewayAnswered AskGateway
 
 // ARPObservation is a host that was seen with a VIP: how long ago it announced the VIP, and how long ago
 // it answered a probe. 0 means never.
@@ -122,6 +132,8 @@ type PeerReply struct {
 	Hears bool          `json:"hears,omitempty"`
 	Age   time.Duration `json:"age,omitempty"`  // of the last advert that it received, or sent as master
 	Owns  bool          `json:"owns,omitempty"` // it is the master in question
+	// Mute comes with Owns, and says that its kernel refuses to send its adverts.
+	Mute bool `json:"mute,omitempty"`
 	// Resigns says that it is drained. Older releases set it only with Owns.
 	Resigns bool `json:"resigns,omitempty"`
 	// Owner and Priority are its own if it is another master. Priority is also set with Owns. A backup
@@ -141,14 +153,16 @@ type PeerReply struct {
 // PingReply reports that the ping of a PeerQuery was answered.
 type PingReply struct{ ID uint64 }
 
-func (CatchUp) event()       {}
-func (Caught) event()        {}
-func (AskCaught) action()    {}
-func (Neighbours) event()    {}
-func (Sought) event()        {}
-func (AskSegment) action()   {}
-func (AskNeighbour) action() {}
-func (Claims) event()        {}
-func (PeerQuery) action()    {}
-func (PeerReply) event()     {}
-func (PingReply) event()     {}
+func (CatchUp) event()         {}
+func (Caught) event()          {}
+func (AskCaught) action()      {}
+func (Neighbours) event()      {}
+func (Sought) event()          {}
+func (AskSegment) action()     {}
+func (AskNeighbour) action()   {}
+func (AskGateway) action()     {}
+func (GatewayAnswered) event() {}
+func (Claims) event()          {}
+func (PeerQuery) action()      {}
+func (PeerReply) event()       {}
+func (PingReply) event()       {}

@@ -99,10 +99,16 @@ func (p *Instance) missed(c *confirmation) (time.Duration, bool) {
 	return w.Missed, ok && w.Ends == c.ends
 }
 
+// vouches reports whether a master's own reply counts. The fault that stops its adverts may stop its clients too, as a
+// full conntrack table does. So it is replaced as under keepalived, unless this director has a fault too.
+func (p *Instance) vouches(r event.PeerReply) bool {
+	return r.Owns && (!r.Mute || p.router.CannotSend() || p.Lowered)
+}
+
 func (p *Instance) confirmReply(now time.Duration, c *confirmation, r event.PeerReply) {
 	others := p.view.Members.except(c.addr)
 	if r.From == c.name {
-		if c.owns, c.resigns, c.age = r.Owns, r.Resigns, max(r.Age, 0); c.owns {
+		if c.owns, c.resigns, c.age = p.vouches(r), r.Resigns, max(r.Age, 0); c.owns {
 			c.priority = r.Priority
 		}
 		if _, current := p.missed(c); current {
@@ -174,7 +180,7 @@ func (p *Instance) Verify(now time.Duration, src netip.Addr, priority uint8) {
 
 func (p *Instance) verifyReply(now time.Duration, r event.PeerReply) {
 	if c := &p.better; r.From == c.name {
-		c.owns, c.priority = r.Owns, cmp.Or(r.Priority, c.priority) // the claim may have been delayed
+		c.owns, c.priority = p.vouches(r), cmp.Or(r.Priority, c.priority) // the claim may have been delayed
 		if now-c.asked <= p.Interval {
 			p.reportUnpinged(now, c, r)
 		}

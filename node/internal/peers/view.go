@@ -75,6 +75,7 @@ type Router interface {
 	Wait() (vrrp.Wait, bool)
 	MasterInterval() time.Duration
 	Limits() vrrp.Limits
+	CannotSend() bool
 }
 
 // Local describes an instance on this director.
@@ -94,6 +95,8 @@ type Local struct {
 // Instance is the peer view of one vrrp_instance. The caller keeps Local up to date.
 type Instance struct {
 	Local
+	// Lowered says that a tracker or a drain has lowered its priority.
+	Lowered bool
 
 	view      *View
 	router    Router
@@ -167,6 +170,7 @@ func (p *Instance) Answer(now time.Duration, q event.PeerQuery, r *event.PeerRep
 		switch {
 		case p.Source == q.Owner:
 			r.Owns, r.Age, r.Priority, r.Owner = true, now-p.sent, p.router.Priority(), netip.Addr{}
+			r.Mute = p.router.CannotSend()
 			return
 		case q.Priority > 0:
 			r.Owner, r.Priority = p.Source, p.router.Advertised()

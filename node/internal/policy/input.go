@@ -53,8 +53,7 @@ type Settings struct {
 	// for missed adverts.
 	ForeignPeer bool
 	KeptBy      string // a member that owns the instance and runs local changes
-	// KnowsAll says that there are other directors, that each has said how it elects, and that there is no
-	// other router.
+	// KnowsAll says that other directors run the instance, and that there is no other router.
 	KnowsAll  bool
 	Immediate bool // see isolation.Immediate
 }

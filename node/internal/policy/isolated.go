@@ -9,9 +9,12 @@ import (
 // Isolation is what is known of the hosts that a director reaches, for a whole sync group. See package
 // isolation.
 type Isolation struct {
-	Is        bool // it has reached no host for so long that another director may have taken over
+	Is        bool // it has heard nobody since its start or fault, or only for a short while
 	Incumbent bool // it was the last owner that it knows of
-	Weakened  bool // failed checks have put it behind another director
+	Unclear   bool // the others could not tell its true priority from the low one
+	// Unannounced says that a VIP is on an interface without ARP, such as lo. The clients may then still send to this
+	// director, and the owner could not draw them.
+	Unannounced bool
 	// Owner says that the owner advertises the priority of an isolated MASTER, and would otherwise outrank
 	// this one.
 	Owner bool
@@ -33,10 +36,10 @@ func (in *Input) isolatedPriority() uint8 {
 	switch i := in.Isolation; {
 	case !i.Is || !in.yieldsOnReturn():
 		return 0
+	case i.Unclear || i.Unannounced:
+		return 0
 	case in.Primary && in.Contest.Outranks != 0: // the owner that returns is its predecessor
 		return 0
-	case i.Weakened:
-		return isolation.Weakened
 	case i.Incumbent:
 		return isolation.Incumbent
 	}

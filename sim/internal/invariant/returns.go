@@ -11,8 +11,8 @@ import (
 	"quorate/vrrp"
 )
 
-// S12: a member that may not preempt takes no VIP from a serving member when it returns from isolation, boots
-// or leaves FAULT. The facts about the network are sampled with each advert.
+// S12: a member that may not preempt takes no VIP from a serving member when it boots or leaves FAULT, even
+// behind a blocked port. The facts about the network are sampled with each advert.
 
 const (
 	// evidentAfter is how long a state of the network must have lasted until a director has to know of it.
@@ -42,6 +42,7 @@ func (s streak) lasted(now, ago time.Duration) bool {
 // election is what a director's adverts for one instance have met.
 type election struct {
 	alone, serving streak
+	startedAlone   bool              // it has reached no host since it left INIT or FAULT, up to the end of alone
 	confirmable    map[*Host]*streak // by the other director
 }
 
@@ -63,9 +64,29 @@ func (h *Host) returning(is func(*config.Instance) bool) *config.Instance {
 	return in
 }
 
+func (h *Host) election(instance string) *election {
+	if h.elections == nil {
+		h.elections = map[string]*election{}
+	}
+	if h.elections[instance] == nil {
+		h.elections[instance] = &election{confirmable: map[*Host]*streak{}}
+	}
+	return h.elections[instance]
+}
+
 func passes(a, b *Host, segment int, c wire.Class) bool {
 	return a.Reaches(b.View, segment, c) && b.Reaches(a.View, segment, c) && !lossy(a, b, segment, c)
 }
+
+// isAlone reports whether no frame of another host reaches h.
+func (j *Checker) isAlone(h *Host, segment int) bool {
+	return !slices.ContainsFunc(j.hosts, func(o *Host) bool {
+		reaches := func(c wire.Class) bool { return o.Reaches(h.View, segment, c) }
+		return o != h && segment < o.Segments() && slices.ContainsFunc(allClasses, reaches)
+	})
+}
+
+var allClasses = []wire.Class{wire.ClassARP, wire.ClassVRRP, wire.ClassICMP, wire.ClassRaft}
 
 func (j *Checker) sampleElection(h *Host, iface string, p vrrp.Packet) {
 	in := h.returning(func(i *config.Instance) bool {
@@ -74,22 +95,14 @@ func (j *Checker) sampleElection(h *Host, iface string, p vrrp.Packet) {
 	if in == nil || p.Payload[2] == vrrp.PriorityStop {
 		return
 	}
-	if h.elections == nil {
-		h.elections = map[string]*election{}
-	}
-	if h.elections[in.Name] == nil {
-		h.elections[in.Name] = &election{confirmable: map[*Host]*streak{}}
-	}
-	e, now := h.elections[in.Name], j.world.Now()
+	e, now := h.election(in.Name), j.world.Now()
 	segment, _ := h.SegmentOf(iface)
 	fast := j.world.MaxDelay() < slowLine && p.Payload[2] > 1 // priority 1 wants to leave
-	alone, serving := true, false
+	alone, serving := j.isAlone(h, segment), false
 	for _, o := range j.hosts {
 		if o == h || segment >= o.Segments() {
 			continue
 		}
-		alone = alone && !h.Reaches(o.View, segment, wire.ClassARP) &&
-			!h.Reaches(o.View, segment, wire.ClassVRRP)
 		known := h.Neighbour(segment, o.OwnAddrs(segment)[0].Addr()).Valid
 		serving = serving || !o.Director && known && passes(h, o, segment, wire.ClassARP)
 		if o.Director && e.confirmable[o] == nil {
@@ -101,6 +114,7 @@ func (j *Checker) sampleElection(h *Host, iface string, p vrrp.Packet) {
 				fast && open && passes(h, o, segment, wire.ClassARP|wire.ClassICMP))
 		}
 	}
+	e.startedAlone = e.startedAlone && (alone || e.alone.lasted(now, evidentAfter))
 	e.alone.sample(now, in.AdvertInt.V, alone)
 	e.serving.sample(now, in.AdvertInt.V, serving && fast)
 }
@@ -109,6 +123,12 @@ func (j *Checker) sampleElection(h *Host, iface string, p vrrp.Packet) {
 func (j *Checker) checkReturn(h *Host, en node.Entry) {
 	named := func(i *config.Instance) bool { return i.Name == en.Instance }
 	own := h.returning(named)
+	if own != nil && (en.From == vrrp.Init.String() || en.From == vrrp.Fault.String()) {
+		segment, _ := h.SegmentOf(own.Interface.V)
+		h.election(own.Name).startedAlone = j.isAlone(h, segment)
+	} else if own != nil && en.From == vrrp.Master.String() {
+		h.election(own.Name).startedAlone = false
+	}
 	for _, o := range j.hosts {
 		other := o.returning(named)
 		if own == nil || other == nil || o == h || o.Generation() != h.Generation() {
@@ -125,8 +145,8 @@ func (j *Checker) checkReturn(h *Host, en node.Entry) {
 	}
 }
 
-// lostToReturned reports whether h, which has served for a while, has stepped down for a director that was
-// isolated meanwhile. With notify scripts, a cut changes no priority.
+// lostToReturned reports whether h, which has served for a while, has stepped down for a director that has
+// been isolated since its start or fault.
 func (j *Checker) lostToReturned(h, o *Host, in *config.Instance, en node.Entry) bool {
 	ours, theirs, now := h.elections[in.Name], o.elections[in.Name], j.world.Now()
 	outranked := en.Reason == vrrp.ReasonHigherPriority.String() ||
@@ -134,13 +154,12 @@ func (j *Checker) lostToReturned(h, o *Host, in *config.Instance, en node.Entry)
 	if ours == nil || theirs == nil || !outranked || !o.sendsFrom(en.Facts.Peer) {
 		return false
 	}
-	scripted := in.NotifyBackup != nil || o.Config().NotifiesMaster(in)
 	served := ours.serving.lasted(now, 2*in.AdvertInt.V) && ours.serving.from <= theirs.alone.to-evidentAfter
 	isOrdered := func(s node.InstanceStatus) bool { return s.Name == in.Name && s.Order != nil && !s.Order.Drains() }
 	if slices.ContainsFunc(o.Status(), isOrdered) { // an operator has moved the VIP there
 		return false
 	}
-	return served && !scripted && theirs.alone.lasted(now, evidentAfter)
+	return served && theirs.startedAlone && theirs.alone.lasted(now, evidentAfter)
 }
 
 // ignoredOwner reports whether h has taken over without having heard a master, although it could ask o, which

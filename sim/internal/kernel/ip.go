@@ -19,6 +19,7 @@ func (k *Kernel) Refuse(addrs []netip.Addr) { k.refused = addrs }
 // input is the receive path.
 func (k *Kernel) input(n *NIC, frame []byte) {
 	f, err := wire.Parse(frame)
+	k.inputListeners(n, &f)
 	switch {
 	case err != nil:
 		k.drops[err.Error()]++

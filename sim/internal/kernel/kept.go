@@ -7,8 +7,7 @@ import (
 )
 
 // Keep puts a VIP on lo with a lifetime, as package keptaddr does. The host then takes packets for it, but
-// with arp_ignore 1 and arp_announce 2 it never names it in ARP. The kernel removes it when the lifetime
-// ends.
+// a rule keeps it out of ARP. The kernel removes it when the lifetime ends.
 func (k *Kernel) Keep(vip netip.Addr, lifetime time.Duration) {
 	left := k.KeptFor(vip)
 	if left > 0 && (left-lifetime).Abs() <= 2*time.Second {

@@ -77,6 +77,7 @@ type Kernel struct {
 	arpTimeout time.Duration
 	igmp       *wire.Stream // delays of IGMP reports
 
+	listeners   []listener
 	gateway     netip.Addr
 	localRoutes []netip.Addr
 	lookup      func(src, dst netip.Addr, ports []byte) *Kernel // nil unless the host is a router

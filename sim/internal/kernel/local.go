@@ -3,6 +3,7 @@ package kernel
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"quorate/sim/wire"
 )
@@ -21,6 +22,7 @@ type localService struct {
 	listens  bool
 	accepted []Socket
 	expects  map[Socket]uint32 // the sequence number of the client
+	heardAt  map[Socket]time.Duration
 }
 
 // ServeLocally starts the service. It also runs after each boot.
@@ -35,10 +37,14 @@ func (v View) Expects(s Socket, seq uint32) bool {
 	return known && expected == seq
 }
 
+// Quiet returns the time since the last segment of a connection has arrived.
+func (v View) Quiet(s Socket) time.Duration { return v.k.now() - v.k.local.heardAt[s] }
+
 // Destroy removes a connection without telling its client.
 func (k *Kernel) Destroy(s Socket) {
 	k.local.accepted = slices.DeleteFunc(k.local.accepted, func(o Socket) bool { return o == s })
 	delete(k.local.expects, s)
+	delete(k.local.heardAt, s)
 }
 
 // Abort removes a connection. Its reset leaves only if the address is kept, and no rule drops it.
@@ -81,6 +87,9 @@ func (k *Kernel) inputLocal(to, from netip.AddrPort, t wire.TCP, data []byte) bo
 	case len(data) > 0:
 		k.reply(s, wire.PSH|wire.ACK, []byte(k.name))
 	}
+	if _, isOpen := k.local.expects[s]; isOpen {
+		k.local.heardAt[s] = k.now()
+	}
 	return true
 }
 
@@ -89,7 +98,7 @@ func (k *Kernel) accept(s Socket, known bool, seq uint32) {
 		k.local.accepted = append(k.local.accepted, s)
 	}
 	if k.local.expects == nil {
-		k.local.expects = map[Socket]uint32{}
+		k.local.expects, k.local.heardAt = map[Socket]uint32{}, map[Socket]time.Duration{}
 	}
 	k.local.expects[s] = seq
 	k.reply(s, wire.SYN|wire.ACK, nil)

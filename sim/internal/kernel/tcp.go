@@ -194,6 +194,9 @@ func (k *Kernel) SuppressResets(addrs []netip.Addr, d time.Duration) {
 	}
 }
 
+// AllowResets ends SuppressResets for an address.
+func (k *Kernel) AllowResets(a netip.Addr) { delete(k.noResets, a) }
+
 // inputTCP delivers a segment that IPVS did not take, to an outgoing connection or to the server.
 func (k *Kernel) inputTCP(n *NIC, f *wire.Frame) {
 	t, data, err := wire.ParseTCP(f.IP.Src, f.IP.Dst, f.Payload)

@@ -29,6 +29,7 @@ import (
 	"quorate/internal/program/hostconf"
 	"quorate/node/host/conffile"
 	"quorate/node/host/proc"
+	"quorate/node/host/rtnetlink"
 	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
@@ -372,4 +373,5 @@ func (b *HandBack) stopClusterd(ctx context.Context) error {
 func deleteFence() {
 	deleteTables("quorate-fence", nftables.TableFamilyARP, nftables.TableFamilyINet)
 	deleteTables("quorate", nftables.TableFamilyINet)
+	rtnetlink.RemoveKept()
 }

@@ -28,7 +28,7 @@ func countLocalConns(c *config.Config) ([]finishing.Count, error) {
 	services, targets := drainableServices(c), conntable.Targets{Shared: sharedInterfaces(c)}
 	sums := map[string]int{}
 	count := func(service netip.AddrPort) { sums[services[service.Addr()].Instance]++ }
-	err := conntable.Sockets(func(s conntable.Socket) {
+	err := conntable.Sockets(false, func(s conntable.Socket, _ *conntable.Progress) {
 		local, remote := s.Local(), s.Remote()
 		isSecondEnd := services.Has(remote) && remote.Compare(local) < 0 // of a client on this host
 		if services.Has(local) && !isSecondEnd {

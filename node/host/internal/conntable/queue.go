@@ -33,8 +33,8 @@ func FirstWaiting(services []netip.AddrPort) (cookies map[netip.AddrPort]uint64,
 	cookies = map[netip.AddrPort]uint64{}
 	for t, bound := range queued {
 		longest := leastWait
-		err = errors.Join(err, nl.dump(unacceptedStates, t.Port(), func(local netip.AddrPort, b []byte) {
-			info, ofListener := attribute(b[replySize:], attrInfo), bound.IsUnspecified() || local == t
+		err = errors.Join(err, nl.dump(unacceptedStates, t.Port(), true, func(s Socket, b []byte) {
+			info, ofListener := attribute(b[replySize:], attrInfo), bound.IsUnspecified() || s.Local() == t
 			if accepted := ne.Uint32(b[offInode:]) != 0; accepted || !ofListener || len(info) < offLastSent+4 {
 				return
 			}
@@ -62,7 +62,8 @@ func IsQueued(service netip.AddrPort) bool {
 // queued returns the listener's address for each of some services that has connections in its accept queue.
 func (nl *socket) queued(services []netip.AddrPort) (bound map[netip.AddrPort]netip.Addr, err error) {
 	bound = map[netip.AddrPort]netip.Addr{}
-	err = nl.dump(listenState, 0, func(local netip.AddrPort, b []byte) {
+	err = nl.dump(listenState, 0, false, func(s Socket, b []byte) {
+		local := s.Local()
 		for _, t := range services {
 			serves := local == t || local.Port() == t.Port() && local.Addr().IsUnspecified()
 			if serves && binary.NativeEndian.Uint32(b[offQueue:]) > 0 {
@@ -73,20 +74,20 @@ func (nl *socket) queued(services []netip.AddrPort) (bound map[netip.AddrPort]ne
 	return bound, err
 }
 
-// dump calls f for the TCP sockets in some states. With a port, it selects those that have it, and adds tcp_info.
-func (nl *socket) dump(states uint32, port uint16, f func(local netip.AddrPort, reply []byte)) (err error) {
-	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+// dump calls f for the TCP sockets in some states. With a port, it selects those that have it. withInfo
+// adds tcp_info.
+func (nl *socket) dump(states uint32, port uint16, withInfo bool, f func(s Socket, reply []byte)) (err error) {
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} { // an IPv6 socket can have IPv4 clients
 		like := Socket{family: family}
 		binary.BigEndian.PutUint16(like.id[:], port)
 		request := like.request()
 		binary.NativeEndian.PutUint32(request[offStates:], states)
-		if port != 0 {
+		if withInfo {
 			request[offExtensions] = 1 << (attrInfo - 1)
 		}
 		err = errors.Join(err, nl.request(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, request, func(b []byte) {
 			if len(b) >= replySize {
-				s := Socket{b[0], [idSize]byte(b[replyHead:])}
-				f(s.Local(), b)
+				f(Socket{b[0], [idSize]byte(b[replyHead:])}, b)
 			}
 		}))
 	}

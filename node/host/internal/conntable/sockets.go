@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -57,23 +58,31 @@ func (s *Socket) request() []byte {
 	return append(binary.NativeEndian.AppendUint32(b, openStates), s.id[:]...)
 }
 
-// Sockets calls f for each open TCP connection of this host.
-func Sockets(f func(Socket)) error {
+// Progress is how a connection is getting on. Retransmits counts the timeouts of the oldest unacknowledged
+// segment, and Quiet is the time since the last segment from the other end.
+type Progress struct {
+	Retransmits int
+	Quiet       time.Duration
+}
+
+// Sockets calls f for each open TCP connection of this host. The Progress is nil for a handshake, and unless
+// withProgress asks for it.
+func Sockets(withProgress bool, f func(Socket, *Progress)) error {
+	const offRetransmits, offLastAck = 2, 56 // in tcp_info
 	nl, err := open(unix.NETLINK_SOCK_DIAG)
+	if err == nil {
+		defer nl.close()
+		err = nl.dump(openStates, 0, withProgress, func(s Socket, b []byte) {
+			var p *Progress
+			if info := attribute(b[replySize:], attrInfo); len(info) >= offLastAck+4 {
+				quiet := time.Duration(binary.NativeEndian.Uint32(info[offLastAck:])) * time.Millisecond
+				p = &Progress{int(info[offRetransmits]), quiet}
+			}
+			f(s, p)
+		})
+	}
 	if err != nil {
 		return fmt.Errorf("cannot list the TCP sockets: %w", err)
-	}
-	defer nl.close()
-	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} { // an IPv6 socket can have IPv4 clients
-		all := Socket{family: family}
-		err := nl.request(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, all.request(), func(b []byte) {
-			if len(b) >= replyHead+idSize {
-				f(Socket{b[0], [idSize]byte(b[replyHead:])})
-			}
-		})
-		if err != nil {
-			return fmt.Errorf("cannot list the TCP sockets: %w", err)
-		}
 	}
 	return nil
 }

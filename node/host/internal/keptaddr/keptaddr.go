@@ -10,6 +10,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"quorate/node/host/internal/nft"
 )
 
 // loopbackIndex is that of lo in every network namespace.
@@ -59,9 +61,38 @@ func entryOf(a netip.Addr) *netlink.Addr {
 		Scope: unix.RT_SCOPE_HOST}
 }
 
+// ErrNotSilent means that an address is not kept, because the host would use it in ARP.
+var ErrNotSilent = errors.New("cannot keep the VIP out of ARP")
+
+// outlasts is how much longer than an address its rule must last. The kernel removes an address up to two seconds
+// late, and Add leaves a lifetime that is up to two seconds too long.
+const outlasts = 5 * time.Second
+
+// Silence installs or repairs the rule for an address that will be kept for a lifetime. If that fails, it
+// removes the address.
+func Silence(a netip.Addr, lifetime time.Duration) error {
+	if a.Is6() || nft.SilentFor(a) >= lifetime+outlasts {
+		return nil
+	}
+	if err := nft.SilenceARP(a, lifetime+2*outlasts); err != nil {
+		return errors.Join(fmt.Errorf("%w: %w", ErrNotSilent, err), removeAddress(a))
+	}
+	return nil
+}
+
 // Add keeps an address for a lifetime. The host never chooses it as the source of a
 // connection to another host.
 func Add(a netip.Addr, lifetime time.Duration) error {
+	if err := Silence(a, lifetime); err != nil {
+		return err
+	}
+	if err := addAddress(a, lifetime); err != nil {
+		return errors.Join(err, Remove(a))
+	}
+	return nil
+}
+
+func addAddress(a netip.Addr, lifetime time.Duration) error {
 	entry := entryOf(a)
 	entry.ValidLft, entry.PreferedLft = int(lifetime.Round(time.Second).Seconds()), 0
 	if a.Is6() {
@@ -99,8 +130,34 @@ func awaitRoute(a netip.Addr) {
 	}
 }
 
-// Remove deletes a kept address. It does nothing for any other.
+// Remove deletes a kept address, and then its rule. It leaves any other address.
 func Remove(a netip.Addr) error {
+	err := removeAddress(a)
+	if err == nil && slices.Contains(nft.SilencedVIPs(), a) {
+		err = nft.UnsilenceARP(a)
+		nft.RemoveIdleWatch()
+	}
+	return err
+}
+
+// RemoveAll removes the IPv4 addresses that this daemon keeps, and their rules.
+func RemoveAll() {
+	for _, a := range nft.SilencedVIPs() {
+		_ = Remove(a) // both expire
+	}
+}
+
+// RemoveIdleRules removes the rules whose address has expired, and those from a saved ruleset.
+func RemoveIdleRules() {
+	for _, a := range nft.SilencedVIPs() {
+		if _, isKept := List()[a]; !isKept {
+			_ = nft.UnsilenceARP(a) // the next call tries again
+		}
+	}
+	nft.RemoveIdleWatch()
+}
+
+func removeAddress(a netip.Addr) error {
 	if _, isKept := List()[a]; !isKept {
 		return nil
 	}

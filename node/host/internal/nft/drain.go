@@ -42,20 +42,7 @@ func tableFor(vip netip.Addr, f nftables.TableFamily) *nftables.Table {
 }
 
 // DrainedVIPs returns the VIPs for which this daemon has a table of Forward or of Deafen.
-func DrainedVIPs() (vips []netip.Addr) {
-	c, err := nftables.New()
-	if err != nil {
-		return nil
-	}
-	tables, _ := c.ListTables() // without nftables there are none
-	for _, t := range tables {
-		name, isOurs := strings.CutPrefix(t.Name, OwnName(drainPrefix)+".")
-		if a, err := netip.ParseAddr(strings.ReplaceAll(name, "_", ":")); isOurs && err == nil {
-			vips = append(vips, a)
-		}
-	}
-	return vips
-}
+func DrainedVIPs() []netip.Addr { return vipsOfTables(drainPrefix) }
 
 // ForwardsTo returns the directors to which a VIP's table passes packets on. exists is false without a table.
 func ForwardsTo(vip netip.Addr) (macs []stranded.MAC, exists bool) {

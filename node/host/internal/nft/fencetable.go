@@ -198,9 +198,14 @@ func (b *fenceBuilder) rule(ch *nftables.Chain, parts ...terms) {
 func (b *fenceBuilder) begin(key operand, keyType nftables.SetDatatype) {
 	b.running = b.set(nftables.Set{Name: "running", KeyType: keyType, Dynamic: true, HasTimeout: true, Size: 16})
 	b.runningKey = key
+	b.addGuard()
+	b.control = b.chain("control", nil)
+}
+
+// addGuard creates the set of notRestored.
+func (b *fenceBuilder) addGuard() {
 	b.guard = b.set(nftables.Set{Name: guardSet, KeyType: nftables.TypeMark, Dynamic: true, Size: 1})
 	b.add(b.guard, []nftables.SetElement{{Key: []byte{0xff, 0xff, 0xff, 0xff}}})
-	b.control = b.chain("control", nil)
 }
 
 // notRestored matches in the tables that this process installed, and not in a copy that was saved

@@ -48,6 +48,15 @@ func HoldResets(times map[netip.Addr]time.Duration) error {
 	return c.Flush()
 }
 
+// EndHold performs stranded.EndHold. After an error, the hold lasts for its time.
+func EndHold(vip netip.Addr) {
+	if c, err := fenceTransaction(); err == nil {
+		set := &nftables.Set{Table: holdTable(), Name: "arrived" + familyOf(vip).suffix}
+		_ = c.SetDeleteElements(set, []nftables.SetElement{{Key: vip.AsSlice()}})
+		_ = c.Flush()
+	}
+}
+
 // RemoveHold removes the rules of HoldResets.
 func RemoveHold() error { return removeTable(holdTable()) }
 

@@ -26,7 +26,7 @@ func (r *Releaser) close(services stranded.Services, targets *conntable.Targets)
 	}
 	sockets, published := map[netip.Addr][]conntable.Socket{}, map[netip.Addr][]conntable.Translated{}
 	// The scans report a failure to list.
-	_ = conntable.Sockets(func(s conntable.Socket) {
+	_ = conntable.Sockets(false, func(s conntable.Socket, _ *conntable.Progress) {
 		if local := s.Local(); services.Has(local) {
 			sockets[local.Addr()] = append(sockets[local.Addr()], s)
 		}

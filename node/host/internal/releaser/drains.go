@@ -6,6 +6,7 @@ import (
 
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/internal/conntable"
+	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/nft"
 )
 
@@ -13,11 +14,12 @@ import (
 func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 	switch a := a.(type) {
 	case stranded.Inspect:
+		go keptaddr.RemoveIdleRoutes()
 		go func(vips []stranded.VIP) { r.post(r.inspect(vips)) }(r.site.Drained())
 	case stranded.Listen:
 		r.listen(a)
 	case stranded.SendTest:
-		go sendTest(a) // closing its socket takes an RCU grace period
+		go sendTest(a)
 	case stranded.Keep:
 		r.keep(a)
 	case stranded.Unkeep:
@@ -26,7 +28,9 @@ func (r *Releaser) actForDrain(a stranded.Action, targets *conntable.Targets) {
 		r.host.Busy()
 		r.inOrder(func() { r.forward(a) })
 	case stranded.Unforward:
-		r.inOrder(func() { r.remarks.failed(forwarding, nft.Unforward(a.VIP)) })
+		r.inOrder(func() { r.remarks.failed(forwarding, unforward(a.VIP)) })
+	case stranded.EndHold:
+		r.inOrder(func() { nft.EndHold(a.VIP) })
 	case stranded.Progress:
 		r.host.Event(a.Entry())
 	}

@@ -1,7 +1,6 @@
 package releaser
 
 import (
-	"slices"
 	"sync"
 
 	"github.com/vishvananda/netlink"
@@ -9,7 +8,6 @@ import (
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/nft"
-	"quorate/node/host/rtnetlink"
 )
 
 // kernelTest remembers that the kernel has accepted the rules of a drain. Until then it is asked again,
@@ -19,11 +17,11 @@ type kernelTest struct {
 	passed bool
 }
 
-func (k *kernelTest) run() (err error) {
+func (k *kernelTest) run(probe func() error) (err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.passed {
-		err = nft.ProbeForward()
+		err = probe()
 	}
 	k.passed = err == nil
 	return err
@@ -33,13 +31,12 @@ func (k *kernelTest) run() (err error) {
 func (r *Releaser) inspect(vips []stranded.VIP) stranded.Inspection {
 	found, ports := stranded.Inspection{}, map[string]stranded.MAC{}
 	if len(vips) == 0 {
-		r.remarks.unsilent(nil)
 		return found
 	}
-	networks, _ := rtnetlink.Networks() // Keep looks again
-	refusal := r.kernel.run()
+	keptaddr.RemoveIdleRules()
+	refusal, arpRefusal := r.kernel.run(nft.ProbeForward), r.arpKernel.run(nft.ProbeSilence)
 	r.remarks.failed(probing, refusal)
-	var missing []string
+	r.remarks.failed(silencing, arpRefusal)
 	var familyRefusal error
 	for _, v := range vips {
 		if _, known := ports[v.Link]; !known {
@@ -51,20 +48,15 @@ func (r *Releaser) inspect(vips []stranded.VIP) stranded.Inspection {
 		} else if err := nft.CheckForward(v.Addr); err != nil {
 			ready.CannotForward, familyRefusal = stranded.NoForwarding, err
 		}
-		settings := keptaddr.Missing(v.Addr, v.Link, networks)
 		switch {
 		case ready.Port == stranded.MAC{}:
 			ready.CannotKeep, ready.CannotForward = stranded.NotEthernet, stranded.NotEthernet
-		case len(settings) > 0:
-			ready.CannotKeep, missing = stranded.NotSilent, append(missing, settings...)
+		case v.Addr.Is4() && arpRefusal != nil:
+			ready.CannotKeep = stranded.NotSilent
 		}
 		found[v.Addr] = ready
 	}
 	r.remarks.failed(forwarding6, familyRefusal)
-	slices.Sort(missing)
-	if r.hasInspected.Swap(true) { // at first, the vrrp worker may not have applied the configuration yet
-		r.remarks.unsilent(slices.Compact(missing))
-	}
 	return found
 }
 
@@ -86,14 +78,14 @@ func (r *Releaser) adopt(found stranded.Inspection) stranded.Inspection {
 	for a, ready := range found {
 		ready.KeptFor = kept[a] - stranded.KeepMargin
 		if nft.HasExpired(a) {
-			_ = nft.Unforward(a) // otherwise the machine removes it, once it hears the others
+			_ = unforward(a) // otherwise the machine removes it, once it hears the others
 		}
 		ready.ForwardsTo, _ = nft.ForwardsTo(a)
 		found[a] = ready
 	}
 	for _, a := range nft.DrainedVIPs() { // what stays after an error is harmless
 		if _, isDrained := found[a]; !isDrained {
-			r.inOrder(func() { _ = nft.Unforward(a) })
+			r.inOrder(func() { _ = unforward(a) })
 		}
 		if _, isNeeded := r.deaf[a]; !isNeeded && kept[a] == 0 {
 			r.inOrder(func() { _ = nft.Undeafen(a) })

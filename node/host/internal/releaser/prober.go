@@ -13,6 +13,7 @@ import (
 
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/frame"
+	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/neigh"
 )
 
@@ -80,16 +81,8 @@ func (p *prober) isEthernet(index int) bool {
 // segmentLink returns the interface through which to ask, or nil. For a virtual MAC address that is the
 // parent, because the former owner has the same one.
 func segmentLink(index int) netlink.Link {
-	link, err := netlink.LinkByIndex(index)
-	if err != nil {
-		return nil
-	}
-	if a := link.Attrs(); link.Type() == "macvlan" && a.NetNsID < 0 {
-		if parent, err := netlink.LinkByIndex(a.ParentIndex); err == nil {
-			link = parent
-		}
-	}
-	if !hasARP(link) {
+	link := keptaddr.Port(index)
+	if link == nil || !hasARP(link) {
 		return nil
 	}
 	return link

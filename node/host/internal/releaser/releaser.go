@@ -45,12 +45,12 @@ type Releaser struct {
 	closing    sync.WaitGroup
 	remarks    remarks
 
-	drains       atomic.Pointer[[]stranded.Drain]
-	kernel       kernelTest
-	hasInspected atomic.Bool
+	drains            atomic.Pointer[[]stranded.Drain]
+	kernel, arpKernel kernelTest
 
 	// The rest belongs to the goroutine.
 	machine *stranded.Machine
+	pending []stranded.Action // see step
 	settings
 	unwatch context.CancelFunc
 	wire    wire
@@ -59,6 +59,7 @@ type Releaser struct {
 	unlisten   context.CancelFunc
 	lastChange chan struct{} // see inOrder
 	deaf       virtualMACs   // that have their rule
+	keeping    keeping
 }
 
 type settings struct {
@@ -179,6 +180,10 @@ func (r *Releaser) run() {
 			if w, is := ev.(watched); is {
 				ev = w.current()
 			}
+		case <-r.keeping.due:
+			if !r.guard() {
+				continue
+			}
 		case <-timer.C:
 		}
 		if answers := r.wire.read(); len(answers) > 0 { // first, so that no client counts as silent
@@ -199,7 +204,6 @@ func (r *Releaser) configure(s settings) {
 	same := slices.Equal(addrs, r.site.Addrs())
 	r.settings = s
 	r.remarks.omitted(s.site)
-	r.hasInspected.Store(false)
 	if same {
 		return
 	}
@@ -217,13 +221,17 @@ func (r *Releaser) configure(s settings) {
 		func(string, error) {}) // the vrrp worker reports the same errors
 }
 
+// step performs the machine's actions in order. An action may call it with its answer, and the actions for that
+// answer then wait for the rest of the batch, so that an older notice cannot replace a newer one.
 func (r *Releaser) step(ev stranded.Event) {
 	if present, is := ev.(stranded.Present); is {
 		r.links = linksOf(slices.Collect(maps.Keys(present)))
 	}
 	r.machine.Step(clock.Instant(), ev)
-	for _, a := range r.machine.Ready() {
-		r.act(a)
+	isNested := len(r.pending) > 0
+	r.pending = append(r.pending, r.machine.Ready()...)
+	for ; !isNested && len(r.pending) > 0; r.pending = r.pending[1:] {
+		r.act(r.pending[0])
 	}
 }
 
@@ -241,7 +249,7 @@ func (r *Releaser) act(a stranded.Action) {
 	case stranded.Scan:
 		go func() { r.post(r.scan(a, &targets)) }()
 	case stranded.Seek:
-		go func(virtual virtualAddrs) { r.post(seek(a, virtual)) }(r.virtual)
+		go func(s settings) { r.post(seek(a, s.site, s.virtual)) }(r.settings)
 	case stranded.Locate:
 		go func(virtual virtualAddrs) { r.post(locate(a, virtual)) }(r.virtual)
 	case stranded.Tickle:

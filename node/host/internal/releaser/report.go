@@ -5,8 +5,6 @@ import (
 	"strings"
 	"sync"
 
-	"al.essio.dev/pkg/shellescape"
-
 	"quorate/internal/base/fdlimit"
 	"quorate/internal/rules/stranded"
 	"quorate/node"
@@ -34,6 +32,8 @@ var (
 		"let clusterd have the capability CAP_NET_RAW"}
 	deafening = task{"virtual MAC address for drain_connections", "this director may reset clients of the owner",
 		"load the kernel module: modprobe nft_fib_ipv6"}
+	silencing = task{"ARP rule for drain_connections", "this director cannot finish connections after a move",
+		"use a kernel with CONFIG_NF_TABLES_ARP"}
 	unkeeping = task{"kept address for drain_connections", "this director still has a VIP on lo",
 		"wait: the kernel removes it when the time of drain_connections is up"}
 )
@@ -85,20 +85,9 @@ func (r *remarks) omitted(s stranded.Site) {
 	r.tell("number of VIPs with drain_connections", text, "name only the instances that need it on that line")
 }
 
-// unsilent takes the result of keptaddr.Missing.
-func (r *remarks) unsilent(settings []string) {
-	text := ""
-	if len(settings) > 0 {
-		text = "drain_connections: this director cannot finish connections, " +
-			"because it would go on using the VIP in ARP"
-	}
-	r.tell("ARP settings for drain_connections", text,
-		"run on that director, and add to /etc/sysctl.d: sysctl -w "+shellescape.QuoteCommand(settings))
-}
-
 func (r *remarks) clear() {
 	for _, t := range []task{listingSockets, listingPublished, closing, sending, probing, forwarding,
-		forwarding6, listening, deafening} {
+		forwarding6, listening, deafening, silencing} {
 		r.failed(t, nil)
 	}
 }

@@ -1,6 +1,7 @@
 package releaser
 
 import (
+	"net/netip"
 	"runtime"
 	"time"
 
@@ -14,17 +15,24 @@ func (r *Releaser) scan(a stranded.Scan, targets *conntable.Targets) stranded.Sc
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	began, result := threadTime(), stranded.Scanned{Source: a.Source}
+	wanted := func(service, client netip.AddrPort) bool {
+		return a.Services.Has(service) && client.Port() != stranded.TestPort
+	}
 	var err error
 	if a.Source == stranded.Sockets {
-		err = conntable.Sockets(func(s conntable.Socket) {
-			if local := s.Local(); a.Services.Has(local) {
-				result.Add(stranded.ConnOf(local, s.Remote()))
+		err = conntable.Sockets(a.Flows, func(s conntable.Socket, p *conntable.Progress) {
+			if local := s.Local(); wanted(local, s.Remote()) {
+				c := stranded.ConnOf(local, s.Remote())
+				result.Add(c)
+				if p != nil {
+					result.Count(c, p.Retransmits, p.Quiet)
+				}
 			}
 		})
 		r.remarks.failed(listingSockets, err)
 	} else {
 		err = conntable.Published(func(t conntable.Translated) {
-			if a.Services.Has(t.Service) && targets.IsHere(t.Target.Addr()) {
+			if wanted(t.Service, t.Client) && targets.IsHere(t.Target.Addr()) {
 				result.Add(stranded.ConnOf(t.Service, t.Client))
 			}
 		})

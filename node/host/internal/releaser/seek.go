@@ -12,6 +12,7 @@ import (
 	"quorate/config"
 	"quorate/internal/rules/stranded"
 	"quorate/node/host/frame"
+	"quorate/node/host/internal/keptaddr"
 )
 
 const (
@@ -69,14 +70,23 @@ func locate(a stranded.Locate, virtual virtualAddrs) stranded.Located {
 	return hosts
 }
 
-// seek performs stranded.Seek. A link without Ethernet yields no claim.
-func seek(s stranded.Seek, virtual virtualAddrs) stranded.Sought {
+// seek performs stranded.Seek. A VIP on lo is sought on the interface of its instance, because by default
+// every interface answers ARP for it. Otherwise a link without Ethernet yields no claim.
+func seek(s stranded.Seek, site stranded.Site, virtual virtualAddrs) stranded.Sought {
 	p := newProber(virtual)
 	defer p.close()
 	result := stranded.Sought{VIPs: s.VIPs, Reached: reach(p, s.Routes)}
 	var vips, hosts []target
-	for a, link := range linksOf(s.VIPs) {
-		if t := (target{p.portOf(link.Attrs().Index), a}); t.port != nil {
+	links := linksOf(s.VIPs)
+	for _, v := range site.VIPs {
+		link := links[v.Addr]
+		if link != nil && link.Attrs().Flags&net.FlagLoopback != 0 {
+			link, _ = netlink.LinkByName(v.Interface)
+		}
+		if link == nil {
+			continue
+		}
+		if t := (target{p.portOf(link.Attrs().Index), v.Addr}); t.port != nil {
 			vips = append(vips, t)
 		}
 	}
@@ -174,11 +184,10 @@ func nextHops(p *prober, routes []stranded.Route) (byHop routesByHop, direct []s
 	return byHop, direct
 }
 
-// defaultGateways looks up the routes to an address of each family that no network uses (RFC 5737, RFC 6666).
-// A dump of the routing table could be huge.
+// defaultGateways looks up the routes to nowhere. A dump of the routing table could be huge.
 func defaultGateways(p *prober, handle *netlink.Handle) (gateways []target) {
-	for _, nowhere := range []string{"198.51.100.254", "100::1"} {
-		found, _ := handle.RouteGet(net.ParseIP(nowhere)) // it fails without a default route
+	for _, a := range keptaddr.Nowhere {
+		found, _ := handle.RouteGet(a.AsSlice()) // it fails without a default route
 		for _, r := range found {
 			if t := (target{p.portOf(r.LinkIndex), gatewayOf(r)}); t.port != nil && t.addr.IsValid() {
 				gateways = append(gateways, t)

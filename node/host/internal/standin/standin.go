@@ -14,6 +14,7 @@ import (
 	"quorate/node/host/beside"
 	"quorate/node/host/frame"
 	"quorate/node/host/internal/checkpoint"
+	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/rtnetlink"
 	"quorate/node/netstate"
@@ -104,6 +105,7 @@ func Release(runDir string, log *slog.Logger) error {
 	}
 	defer saved.Close()
 	defer func() { _ = nft.RemoveFence() }() // there may be none
+	defer keptaddr.RemoveAll()
 	owners := beside.OpenOwners(found.Held, log)
 	defer owners.Close()
 	owners.Wait()

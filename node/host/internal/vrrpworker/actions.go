@@ -92,6 +92,8 @@ func (w *worker) Act(a node.Action) {
 		w.peers.requestLeases()
 	case node.AskNeighbour:
 		w.askNeighbour(a)
+	case node.AskGateway:
+		w.askGateway(a)
 	case node.AskSegment:
 		w.sendFrame(w.install.Seek, a.Interface, a.Addr)
 	default:

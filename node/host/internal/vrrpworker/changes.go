@@ -49,10 +49,17 @@ func (w *worker) change(op *netstate.Op) {
 			return // the removal would take the host off the network
 		}
 	}
+	if op.Remove {
+		w.noteRoutes()
+		defer w.keepRoutes()
+	}
 	if op.Remove && op.Kind() == netstate.Address {
 		w.bridge(op.Address.Prefix.Addr())
 	}
 	w.install.Change(rtnetlink.Change{Op: op, Index: index})
+	if !op.Remove && op.Kind() == netstate.Address {
+		w.unbridge(op.Address.Prefix.Addr())
+	}
 }
 
 // hasSecondaries reports whether p is the first of several IPv4 addresses in its subnet. By default the

@@ -5,21 +5,35 @@ import (
 	"net/netip"
 	"slices"
 
-	"quorate/internal/rules/isolation"
 	"quorate/node"
 	"quorate/node/host/internal/neighbour"
 )
 
-// askNeighbour waits for the answer outside the event loop.
-func (w *worker) askNeighbour(a node.AskNeighbour) {
-	state, vips := w.iface(a.Interface).state, *w.vips.Load()
-	l := neighbour.Link{Interface: net.Interface{Index: state.Index, HardwareAddr: state.Link.MAC[:]},
-		IsVIP: func(a netip.Addr) bool { return vips[a] }}
-	l.Own = slices.DeleteFunc(slices.Concat(state.Link.Addrs, state.Link.Addrs6),
+func (w *worker) neighbourLink(name string) neighbour.Link {
+	state, vips := w.iface(name).state, *w.vips.Load()
+	own := slices.DeleteFunc(slices.Concat(state.Link.Addrs, state.Link.Addrs6),
 		func(p netip.Prefix) bool { return vips[p.Addr()] })
+	return neighbour.Link{Interface: net.Interface{Index: state.Index, HardwareAddr: state.Link.MAC[:]}, Own: own}
+}
+
+// askNeighbour waits for a packet outside the event loop.
+func (w *worker) askNeighbour(a node.AskNeighbour) {
+	l := w.neighbourLink(a.Interface)
+	provoke := func() {
+		if !a.Addr.IsValid() {
+			a.Addr = l.Gateway(netip.Addr{}, a.VIPs[0].Is6())
+		}
+		l.Misses(a.Addr)
+	}
+	go l.Listen(a.VIPs, a.For, provoke, func() { w.loop.Post(node.Answered{Interface: a.Interface}) })
+}
+
+// askGateway waits for the answer outside the event loop.
+func (w *worker) askGateway(a node.AskGateway) {
+	l := w.neighbourLink(a.Interface)
 	go func() {
-		if host, answered := w.neighbours.Ask(l, isolation.Ask(a)); answered {
-			w.loop.Post(node.Answered{Interface: a.Interface, Addr: host})
+		if !l.Misses(l.Gateway(a.VIP, a.VIP.Is6())) {
+			w.loop.Post(node.GatewayAnswered(a))
 		}
 	}()
 }

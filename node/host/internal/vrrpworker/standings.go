@@ -9,6 +9,7 @@ import (
 	"quorate/internal/rules/stranded"
 	"quorate/node"
 	"quorate/node/host/clock"
+	"quorate/node/host/internal/keptaddr"
 	"quorate/node/host/internal/releaser"
 	"quorate/node/host/numbers"
 	"quorate/vrrp"
@@ -47,6 +48,7 @@ func (w *worker) configureStandings(c *config.Config) {
 		return
 	}
 	s.site = stranded.SiteOf(c)
+	w.kept.drained, w.kept.landmarks = s.site.Drained(), keptaddr.Landmarks(c)
 	if s.touch(); s.outdated && s.board == nil {
 		s.board = new(releaser.Board(w.cfg.RunDir))
 		trouble := w.loop.ErrorSink()

@@ -49,7 +49,10 @@ func sysctlsOf(c *config.Config) (list []rtnetlink.Setting) {
 // configureSysctls sets the sysctls of a configuration before its instances start.
 func (w *worker) configureSysctls(c *config.Config) {
 	s := &w.sysctls
-	s.configured, s.checked = append(sysctlsOf(c), drainSysctls(c, w.standings.site)...), time.Time{}
+	if w.vmacs.list == nil { // otherwise a virtual interface that is about to be removed needs its parent's
+		w.restoreARPSysctls(c)
+	}
+	s.configured, s.checked = sysctlsOf(c), time.Time{}
 	w.noteSysctls(slices.DeleteFunc(slices.Clone(s.configured), func(v rtnetlink.Setting) bool {
 		return v == rtnetlink.QuietIGMP // keepalived leaves it set too
 	}))

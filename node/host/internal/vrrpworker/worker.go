@@ -22,7 +22,6 @@ import (
 	"quorate/node/host/internal/fencing"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/neigh"
-	"quorate/node/host/internal/neighbour"
 	"quorate/node/host/internal/nft"
 	"quorate/node/host/internal/report"
 	"quorate/node/host/internal/resets"
@@ -96,8 +95,8 @@ type worker struct {
 	files      loop.TrackFiles
 	notifiers  *loop.Notifiers
 	snmp       loop.SNMP
+	kept       keptRoutes
 	cleared    keepalived.Cleared
-	neighbours neighbour.Caller
 }
 
 func newWorker(cfg Config) *worker {
