@@ -129,10 +129,22 @@ func TestDrainTestsTheFirewall(t *testing.T) {
 		s.returns(drain, "firewall")
 		s.tidy()
 	})
+	t.Run("two backups", func(t *testing.T) { // they test at the same moment, in the name of the same client
+		s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
+		s.addThird()
+		s.begin()
+		s.connect("client", netip.AddrPortFrom(vip, localPort), "d1")
+		s.signal(syscall.SIGKILL, s.worker("d1", "checker", nil)) // its next life tests both paths
+		for end := time.Now().Add(stallNoticed); time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
+			if out := s.tryCtl("d1", "status").out; strings.Contains(out, "would break") {
+				s.Fatal(out)
+			}
+		}
+	})
 	t.Run("known clients only", func(t *testing.T) {
 		s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
 		s.nft("d1", fmt.Sprintf(input, "ct state established accept; ct state invalid meta l4proto tcp drop;"+
-			" tcp dport 9 drop; ip saddr 198.18.0.0/15 drop; ip6 saddr 2001:2::/48 drop"))
+			" tcp dport 224-255 drop; ip saddr 198.18.0.0/15 drop; ip6 saddr 2001:2::/48 drop"))
 		s.begin()
 		old, drain := s.drainWithClients()
 		time.Sleep(stallNoticed)

@@ -77,6 +77,7 @@ func (m *Machine) followStanding(v *vip, standing Standing, present bool) {
 		m.endFinish(v, Outcome{Cause: Returned})
 	case v.isFinishing() && v.present && !present: // its routes have left now
 		m.keep(v)
+		m.retest(v)
 	case !hasLeft || v.DrainTime == 0:
 	case standing != Relieved:
 		v.last = &Outcome{Cause: Failed, Connections: v.open}
@@ -155,6 +156,7 @@ func (m *Machine) outcomeOf(v *vip, heir *listCopy) Outcome {
 	if heir != nil {
 		obstacle = m.obstacleFrom(heir, v)
 	}
+	isRefuted := obstacle == Blocked && v.stall.flow.Busy > 0 // a firewall may limit only new connections
 	switch {
 	case v.DrainTime == 0:
 		return Outcome{Cause: Stopped}
@@ -164,7 +166,7 @@ func (m *Machine) outcomeOf(v *vip, heir *listCopy) Outcome {
 		return Outcome{Cause: Unlisted}
 	case v.open == 0 && m.hasListed(v):
 		return Outcome{Cause: Finished}
-	case obstacle != "" && obstacle != Untested:
+	case obstacle != "" && obstacle != Untested && !isRefuted:
 		return Outcome{Cause: obstacle, Node: heir.member}
 	case v.stall.isProven():
 		return Outcome{Cause: Stalled}

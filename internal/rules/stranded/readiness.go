@@ -20,6 +20,8 @@ const (
 	retestWorking, retestSoon = time.Minute, 10 * time.Second
 	// retestInUse is the pause during a drain. If the path breaks, the clients hang for that long plus testFor.
 	retestInUse = 5 * time.Second
+	// replyLimit is how long this host's reply to a test may wait for ARP.
+	replyLimit = 400 * time.Millisecond
 )
 
 // Inspect asks for the Readiness of the VIPs with drain_connections. Inspection answers.
@@ -50,10 +52,11 @@ type SendTest struct {
 	Addr netip.Addr
 }
 
-// TestArrived is a test frame that has passed.
+// TestArrived is a test frame that has passed. A SYN is first reported as Unanswered, and again with its reply.
 type TestArrived struct {
-	VIP  netip.Addr
-	From MAC
+	VIP        netip.Addr
+	From       MAC
+	Unanswered bool
 }
 
 func (Inspect) action()    {}
@@ -78,6 +81,7 @@ type testedPath struct {
 	dueAt    time.Duration
 	failedAt time.Duration // when it became Blocked
 	asked    bool          // by the running round
+	synAt    time.Duration // when the first SYN of that round arrived, or 0
 }
 
 // round is the running test of all paths that are due.
@@ -212,7 +216,7 @@ func (m *Machine) askDuePaths(v *vip) (asked bool) {
 			continue
 		}
 		if p := c.pathTo(v.domain(), MAC(e.Port)); m.now >= p.dueAt {
-			p.asked, asked = true, true
+			p.asked, p.synAt, asked = true, 0, true
 		}
 	}
 	return asked
@@ -227,10 +231,19 @@ func (m *Machine) testArrived(ev TestArrived) {
 	if v.isFinishing() {
 		pause = retestInUse
 	}
+	// A strong-host rule drops packets only once the VIP is on lo. No test before the move can show that.
+	hasJustLeft := v.isFinishing() && m.now-v.leftAt < testFor
 	for _, c := range m.copies {
 		for _, p := range c.paths {
-			if p.domain == v.domain() && p.from == ev.From {
+			switch {
+			case p.domain != v.domain() || p.from != ev.From:
+			case !ev.Unanswered:
 				p.obstacle, p.dueAt, p.asked = "", m.now+pause, false
+			case p.synAt == 0:
+				p.synAt = m.now
+			case p.asked && hasJustLeft && m.now-p.synAt >= replyLimit:
+				p.fail(m.now)
+				v.rescan()
 			}
 		}
 	}

@@ -2,8 +2,12 @@ package stranded
 
 import "net/netip"
 
-// TestPort is the source port of the path test. No client uses it.
-const TestPort = 9
+// Each path test has a random source port from a block that is mostly reserved. Two directors that test at once
+// would otherwise open the same connection, and only the first one would get its reply.
+const FirstTestPort, TestPorts = 224, 32
+
+// IsTestPort reports whether a client's port is that of a path test.
+func IsTestPort(port uint16) bool { return port/TestPorts == FirstTestPort/TestPorts }
 
 // Sample is a client and the port to which it is connected. The path test imitates a new connection like that,
 // and passes when the reply leaves the owner. So it covers the firewall and the routes. No other address would do,

@@ -27,6 +27,7 @@ const (
 // Flow counts the sockets of a VIP by their progress. An idle one is in neither count.
 type Flow struct {
 	Moving  int // a segment has arrived within movingFor, and none is being retransmitted
+	Busy    int // of those, the segment has arrived within replyLimit
 	Stalled int // a segment has been retransmitted twice
 }
 
@@ -41,7 +42,9 @@ func (s *Scanned) Count(c Conn, retransmits int, quiet time.Duration) {
 	case retransmits >= 2:
 		f.Stalled++
 	case retransmits == 0 && quiet < movingFor:
-		f.Moving++
+		if f.Moving++; quiet < replyLimit {
+			f.Busy++
+		}
 	}
 	s.Flows[c.VIP()] = f
 }

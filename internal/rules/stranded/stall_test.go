@@ -40,3 +40,18 @@ func TestFailedPathTestDoesNotLinger(t *testing.T) {
 		t.Errorf("after the flap, the obstacle is %q", obstacle())
 	}
 }
+
+// A test that arrives without a reply ends the drain within a second, unless connections are being served.
+func TestUnansweredTestAfterMove(t *testing.T) {
+	for flow, ends := range map[Flow]bool{{}: true, {Moving: 9}: true, {Moving: 1, Busy: 1}: false} {
+		b, conns := newDrainBench(t, nil)
+		b.d1.isStrong, b.d1.flow = true, flow
+		b.move(b.d1, b.d2)
+		if b.run(time.Second); !ends {
+			b.run(3 * testFor)
+			b.drained(conns)
+		} else if last := b.d1.Drains()[0].Last; last == nil || last.Cause != Blocked {
+			t.Errorf("%+v: the outcome is %+v", flow, last)
+		}
+	}
+}

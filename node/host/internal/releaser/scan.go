@@ -16,7 +16,7 @@ func (r *Releaser) scan(a stranded.Scan, targets *conntable.Targets) stranded.Sc
 	defer runtime.UnlockOSThread()
 	began, result := threadTime(), stranded.Scanned{Source: a.Source}
 	wanted := func(service, client netip.AddrPort) bool {
-		return a.Services.Has(service) && client.Port() != stranded.TestPort
+		return a.Services.Has(service) && !stranded.IsTestPort(client.Port())
 	}
 	var err error
 	if a.Source == stranded.Sockets {

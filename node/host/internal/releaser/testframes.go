@@ -38,9 +38,9 @@ func testSource(vip netip.Addr) netip.Addr {
 
 // sendTest performs stranded.SendTest. A frame that cannot be sent fails the test, as it should.
 func sendTest(a stranded.SendTest) {
-	vip, seq := a.VIP.Addr, rand.Uint32()
-	from := netip.AddrPortFrom(cmp.Or(a.Like.Client, testSource(vip)), stranded.TestPort)
-	to := netip.AddrPortFrom(vip, cmp.Or(a.Like.Port, stranded.TestPort))
+	vip, seq, port := a.VIP.Addr, rand.Uint32(), stranded.FirstTestPort+rand.N[uint16](stranded.TestPorts)
+	from := netip.AddrPortFrom(cmp.Or(a.Like.Client, testSource(vip)), port)
+	to := netip.AddrPortFrom(vip, cmp.Or(a.Like.Port, port))
 	if a.Like.Client.IsValid() {
 		sendTo(a, rawtcp.Segment(from, to, seq, 0, rawtcp.SYN))
 		time.Sleep(replyWait)
@@ -87,15 +87,17 @@ func (r *Releaser) listen(a stranded.Listen) {
 	}
 }
 
-// captureTests receives the segments from and to stranded.TestPort on all interfaces, in both directions.
+// captureTests receives the segments from and to the test ports on all interfaces, in both directions.
 func captureTests(v stranded.VIP) (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
 	}
-	filter := slices.Concat(rawtcp.OnlyTCP(v.Addr.Is6()), []bpf.Instruction{bpf.LoadIndirect{Size: 2},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: stranded.TestPort, SkipTrue: 3}, bpf.LoadIndirect{Off: 2, Size: 2}},
-		rawtcp.Require(bpf.JumpEqual, stranded.TestPort), []bpf.Instruction{bpf.RetConstant{Val: testLength}})
+	block := bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: 1<<16 - stranded.TestPorts}
+	filter := slices.Concat(rawtcp.OnlyTCP(v.Addr.Is6()), []bpf.Instruction{bpf.LoadIndirect{Size: 2}, block,
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: stranded.FirstTestPort, SkipTrue: 4}, bpf.LoadIndirect{Off: 2, Size: 2},
+		block}, rawtcp.Require(bpf.JumpEqual, stranded.FirstTestPort),
+		[]bpf.Instruction{bpf.RetConstant{Val: testLength}})
 	err = errors.Join(frame.Attach(fd, filter),
 		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: frame.Htons(unix.ETH_P_ALL)}))
 	if err != nil {
@@ -107,7 +109,7 @@ func captureTests(v stranded.VIP) (*os.File, error) {
 
 const testLength = rawtcp.IPv6Len + rawtcp.TCPLen
 
-// readTests reports a SYN once it has a reply. A frame from a client on this host or in its containers cannot get
+// readTests reports a SYN, and then its reply. A frame from a client on this host or in its containers cannot get
 // one, so its arrival is enough.
 func (r *Releaser) readTests(capture *os.File, vip netip.Addr, targets conntable.Targets) {
 	raw, err := capture.SyscallConn()
@@ -136,6 +138,7 @@ func (r *Releaser) readTests(capture *os.File, vip netip.Addr, targets conntable
 				r.post(stranded.TestArrived{VIP: vip, From: stranded.MAC(link.Addr[:])})
 			case tcp[13] == rawtcp.SYN:
 				senders[binary.BigEndian.Uint32(tcp[4:])+1] = stranded.MAC(link.Addr[:])
+				r.post(stranded.TestArrived{VIP: vip, From: stranded.MAC(link.Addr[:]), Unanswered: true})
 			}
 		}
 	})
