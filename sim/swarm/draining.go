@@ -52,6 +52,9 @@ func draining(seed uint64) string {
 			g.pause()
 		}
 	}
+	if wire.NewStream(seed, "draining/power").Below(4) == 0 {
+		g.formerOwnerLosesPower()
+	}
 	g.say("recover")
 	g.run(20 * time.Second)
 	g.say("check")
@@ -72,6 +75,18 @@ func (g *drains) push() {
 // pause is mostly shorter than a drain, so that the next step meets one.
 func (g *drains) pause() {
 	g.wait(0, []float64{0.1, 1.5, 5, 5, 16}[g.below(5)])
+}
+
+// formerOwnerLosesPower outlasts the time in which its clients must be released.
+func (g *drains) formerOwnerLosesPower() {
+	g.say("recover")
+	g.run(10 * time.Second)
+	g.say("failover VI_1 d1 try")
+	g.run(5 * time.Second)
+	g.say("failover VI_1 d2 try")
+	g.run(2 * time.Second)
+	g.say("crash d1")
+	g.run(30 * time.Second)
 }
 
 func (g *drains) any() string { return g.oneOf(g.nodes...) }
