@@ -94,6 +94,23 @@ func TestReturningDirector(t *testing.T) {
 		s.comesToPrint(15*time.Second, "d1", "status", "HEALTHY")
 		s.comesToPrint(5*time.Second, "d2", "why", "no host answered d1")
 	})
+	t.Run("member-without-instances", func(t *testing.T) {
+		s := queuedWaitingSite(t, waitingConf{}, onRaft)
+		s.file.directors = []string{"d1", "d2", "d3"}
+		s.boot("d3")
+		s.conf.without = "d3"
+		s.begin()
+		s.conf.instance = noPreempt
+		s.push()
+		s.comesToPrint(15*time.Second, "d2", "status", "generation 2 on 3/3")
+		s.unplug("d1")
+		s.arrives("d2")
+		conns := s.wait(localPort, "d2")
+		s.replug("d1")
+		s.arrives("d1")
+		time.Sleep(isolatedAfter - 3*time.Second)
+		s.keeps("d2", "d1", conns, func() { s.drops() })
+	})
 	t.Run("late-multicast", func(t *testing.T) {
 		s, conns := boots(t, noPreempt)
 		time.Sleep(5 * time.Second) // garp_master_delay

@@ -32,6 +32,7 @@ type waitingConf struct {
 	instance string // more lines for each instance
 	cluster  string
 	scripts  string // vrrp_script blocks
+	without  string // a director that has no instance
 }
 
 const (
@@ -52,8 +53,11 @@ func (c waitingConf) String() string {
 		track = " track_script {\n  role\n }\n"
 	}
 	for k, a := range waitingVIPs {
-		text += fmt.Sprintf("vrrp_instance VI_%c {\n interface eth0\n virtual_router_id %d\n @d1 priority 250\n"+
+		instance := fmt.Sprintf("vrrp_instance VI_%c {\n interface eth0\n virtual_router_id %d\n @d1 priority 250\n"+
 			" @d2 priority 200\n virtual_ipaddress {\n  %v/%d\n }\n%s%s}\n", 'A'+k, 51+k, a, []int{24, 64}[k], track, c.instance)
+		for line := range strings.Lines(instance) {
+			text += either(c.without == "" || strings.HasPrefix(line, " @"), "", "@^"+c.without+" ") + line
+		}
 	}
 	if c.cluster != "" {
 		text += "cluster {\n" + c.cluster + "}\n"

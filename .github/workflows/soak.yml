@@ -15,7 +15,7 @@ jobs:
       matrix:
         jobs: [search, release]
     runs-on: ubuntu-24.04
-    timeout-minutes: 210
+    timeout-minutes: 330
     container:
       image: golang:1.27-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=8g

@@ -148,9 +148,9 @@ func testSources(t *testing.T) map[string]mentions {
 	return pkgs
 }
 
-// The jobs of a release leave a sixth of their three hours for a slower machine.
+// The jobs of a release leave a quarter of their five hours for a slower machine.
 func TestReleaseSoakFitsItsTime(t *testing.T) {
-	const limit = 9000
+	const limit = 13500
 	total := 0
 	for line := range strings.Lines(listJobs(t)) {
 		if strings.HasPrefix(line, "release/") {
