@@ -101,33 +101,43 @@ func ask(o *pathcheck.Observation, link netlink.Link, count int) error {
 	turn.Lock()
 	defer turn.Unlock()
 	entry := neighbour.Cached(attrs.Index, via)
+	own := ownAddress(link, via)
 	q := neighbour.Question{Link: &net.Interface{Index: attrs.Index, HardwareAddr: attrs.HardwareAddr}, To: via,
-		From: ownAddress(link, via), MACs: [][6]byte{entry.MAC, entry.MAC}, Size: o.Size, Every: pingInterval, Timeout: askTimeout}
+		From: own.Addr(), MACs: [][6]byte{entry.MAC, entry.MAC}, Size: o.Size, Every: pingInterval, Timeout: askTimeout}
 	if via.Is6() && !q.From.IsValid() {
 		return nil
 	}
+	// An onlink router may ignore requests from another subnet, and answer probes. With proxy ARP it is the reverse.
+	solicit := func(q neighbour.Question) ([]net.HardwareAddr, error) {
+		senders, err := neighbour.Solicit(q)
+		if len(senders) == 0 && own.Addr().Is4() && !own.Contains(via) {
+			q.From = netip.Addr{}
+			return neighbour.Solicit(q)
+		}
+		return senders, err
+	}
 	if o.Size > 0 {
-		senders, _ := neighbour.Solicit(q)            // the small requests meet the same errors, except for the size
+		senders, _ := solicit(q)                      // the small requests meet the same errors, except for the size
 		o.LargeAnswered = len(senders) == len(q.MACs) // one reply may be to a request of the kernel
 	}
 	q.Size, q.MACs = 0, slices.Repeat(q.MACs[:1], count)
 	if count > 1 && !entry.Static { // the gateway may have a new MAC address, which the kernel learns from the reply
 		q.MACs[0] = [6]byte{}
 	}
-	senders, err := neighbour.Solicit(q)
+	senders, err := solicit(q)
 	o.Asked, o.Answered, o.Static = count, len(senders), entry.Static
 	return err
 }
 
 // ownAddress returns an address of a link for asking a gateway, preferably in its subnet, or the zero value.
-func ownAddress(link netlink.Link, via netip.Addr) (own netip.Addr) {
+func ownAddress(link netlink.Link, via netip.Addr) (own netip.Prefix) {
 	addrs, _ := netlink.AddrList(link, netlink.FAMILY_ALL) // an interrupted dump has most entries
 	for _, entry := range addrs {
 		p, _ := netip.ParsePrefix(entry.IPNet.String())
 		if p.Contains(via) {
-			return p.Addr()
+			return p
 		} else if p.Addr().Is6() == via.Is6() {
-			own = cmp.Or(own, p.Addr())
+			own = cmp.Or(own, p)
 		}
 	}
 	return own
