@@ -76,12 +76,13 @@ func (v VIP) domain() domain { return domain{v.Link, v.Addr.Is6()} }
 // testedPath is the way from one life of another director to this one.
 type testedPath struct {
 	domain
-	from     MAC
-	obstacle Cause
-	dueAt    time.Duration
-	failedAt time.Duration // when it became Blocked
-	asked    bool          // by the running round
-	synAt    time.Duration // when the first SYN of that round arrived, or 0
+	from      MAC
+	obstacle  Cause
+	dueAt     time.Duration
+	failedAt  time.Duration // when it became Blocked
+	asked     bool          // by the running round
+	synAt     time.Duration // when the first SYN of that round arrived, or 0
+	hadSample bool          // in the last round
 }
 
 // round is the running test of all paths that are due.
@@ -215,8 +216,9 @@ func (m *Machine) askDuePaths(v *vip) (asked bool) {
 		if !c.live(m.now) || len(e.Port) != len(MAC{}) {
 			continue
 		}
-		if p := c.pathTo(v.domain(), MAC(e.Port)); m.now >= p.dueAt {
-			p.asked, p.synAt, asked = true, 0, true
+		p, hasSample := c.pathTo(v.domain(), MAC(e.Port)), v.open > 0
+		if m.now >= p.dueAt || hasSample && !p.hadSample {
+			p.asked, p.synAt, p.hadSample, asked = true, 0, hasSample, true
 		}
 	}
 	return asked
