@@ -126,7 +126,7 @@ func (s *layoutSite) newLayoutLoad(c layoutClient) *layoutLoad {
 				return err.Error()
 			}
 			s.Cleanup(func() { _ = conn.Close() })
-			if director != "d1" {
+			if director != "d1" && !s.hasMoved() {
 				return director + " answers"
 			}
 			l.open = append(l.open, conn)

@@ -271,15 +271,19 @@ func (s *layoutSite) move() {
 		// The command runs until the last connection has ended. Its output goes to the director's log.
 		s.start("d1", s.director("d1").Clusterctl, "--socket", s.socket("d1"), "drain", "d1", "--yes")
 	}
-	isVIP := func(a net.Addr) bool { return strings.HasPrefix(a.String(), s.layout.clients[0].vip+"/") }
 	s.eventually(10*time.Second, fmt.Sprint(s.kind, " moves the VIP"), func() string {
-		var all []net.Addr
-		err := s.lab.Host("d2").Do(func() (err error) {
-			all, err = net.InterfaceAddrs()
-			return err
-		})
-		return either(slices.ContainsFunc(all, isVIP), "", fmt.Sprint("d2 has ", all, ", error ", err))
+		return either(s.hasMoved(), "", "d2 lacks it")
 	})
+}
+
+// hasMoved reports whether d2 has the VIP.
+func (s *layoutSite) hasMoved() bool {
+	var all []net.Addr
+	s.check(s.lab.Host("d2").Do(func() (err error) {
+		all, err = net.InterfaceAddrs()
+		return err
+	}))
+	return slices.ContainsFunc(all, func(a net.Addr) bool { return strings.HasPrefix(a.String(), s.layout.clients[0].vip+"/") })
 }
 
 // expireNeighbours makes hosts resolve their neighbours again, as they do every minute or so.

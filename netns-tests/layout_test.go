@@ -85,7 +85,7 @@ func shuffleCells(cells []layoutCell, seed uint64) {
 // regressedCells are those in which 0.12.0 failed its clients.
 var regressedCells = []string{
 	"vrrp-net/equal/power", "vrrp-net/weighted/reboot-backup", "unicast/plain/table-full", "long-arp/equal/switch",
-	"policy-routes/nginx/move", "onlink/nginx/none", "two-cards/nginx/move", "kube-proxy/nginx/move",
+	"policy-routes/nginx/move", "onlink/nginx/move", "two-cards/nginx/move", "kube-proxy/nginx/move",
 	"v6-upstreams/nginx/move",
 }
 
@@ -111,13 +111,17 @@ func playLayouts(t *testing.T, cells []layoutCell) {
 			} else if !inGuest(t) {
 				return
 			}
-			c.run(t)
+			testenv.Measure(t, electionMargin, func() error { return c.run(t) })
 		})
 	}
 }
 
-// run plays the cell on a cluster and on keepalived at once, and compares their clients.
-func (c layoutCell) run(t *testing.T) {
+// electionMargin is the shortest stall that can make a backup of the nginx example take over.
+const electionMargin = 400 * time.Millisecond
+
+// run plays the cell on a cluster and on keepalived at once, and compares their clients. It returns an error if a
+// site had the wrong owner before the fault, so that nothing could be compared.
+func (c layoutCell) run(t *testing.T) error {
 	kinds := [...]daemonKind{kindCluster, kindKeepalived}
 	var sites [len(kinds)]*layoutSite
 	var costs [len(kinds)][]clientCost
@@ -133,6 +137,11 @@ func (c layoutCell) run(t *testing.T) {
 	}
 	each(func(i int) { sites[i] = newLayoutSite(t, c, kinds[i]) })
 	each(func(i int) { costs[i] = sites[i].play() })
+	for i, kind := range kinds {
+		if costs[i] == nil {
+			return fmt.Errorf("under %s, d2 has taken over before the fault", kind)
+		}
+	}
 
 	noise := sites[0].late + sites[1].late
 	report := fmt.Sprintf("%s at %s, noise %v", c.name(), sites[0].began.Format("15:04:05.000"),
@@ -149,6 +158,7 @@ func (c layoutCell) run(t *testing.T) {
 	if *layoutLogs && !t.Failed() {
 		sites[0].showLogs()
 	}
+	return nil
 }
 
 // unmet lists what a cell demands whatever keepalived's clients get.
@@ -163,7 +173,8 @@ func (c layoutCell) unmet(got clientCost, noise time.Duration) (problems []strin
 	return problems
 }
 
-// play starts the fault at a fixed phase of the site's own advert timer, and returns the cost for each client.
+// play starts the fault at a fixed phase of the site's own advert timer, and returns the cost for each client. It
+// returns nil if d1 is not the owner by then.
 func (s *layoutSite) play() (costs []clientCost) {
 	time.Sleep(time.Until(s.ownedSince.Add(settleTime - 3*time.Second)))
 	var loads []*layoutLoad
@@ -177,6 +188,8 @@ func (s *layoutSite) play() (costs []clientCost) {
 	for _, l := range loads {
 		l.start()
 	}
+	s.sleepUntil(-50 * time.Millisecond)
+	isSpoiled := s.hasMoved()
 	s.sleepUntil(0)
 	if s.fault.order != nil {
 		s.fault.order(s)
@@ -195,6 +208,8 @@ func (s *layoutSite) play() (costs []clientCost) {
 	for _, l := range loads {
 		costs = append(costs, l.result(s.began))
 	}
-	s.late = max(s.late, longestStall())
+	if s.late = max(s.late, longestStall()); isSpoiled {
+		return nil
+	}
 	return costs
 }

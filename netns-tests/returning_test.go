@@ -98,8 +98,10 @@ func TestReturningDirector(t *testing.T) {
 		s := queuedWaitingSite(t, waitingConf{}, onRaft)
 		s.file.directors = []string{"d1", "d2", "d3"}
 		s.boot("d3")
-		s.conf.without = "d3"
-		s.begin()
+		s.conf.without, s.conf.scripts = "d3", "@d3 virtual_server 192.168.2.250 80 {\n@d3 protocol TCP\n@d3 }\n"
+		s.formCluster()
+		s.push()
+		s.arrives("d1")
 		s.conf.instance = noPreempt
 		s.push()
 		s.comesToPrint(15*time.Second, "d2", "status", "generation 2 on 3/3")
