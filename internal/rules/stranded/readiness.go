@@ -218,7 +218,8 @@ func (m *Machine) askDuePaths(v *vip) (asked bool) {
 		}
 		p, hasSample := c.pathTo(v.domain(), MAC(e.Port)), v.open > 0
 		if m.now >= p.dueAt || hasSample && !p.hadSample {
-			p.asked, p.synAt, p.hadSample, asked = true, 0, hasSample, true
+			p.asked, asked = true, true
+			p.dueAt, p.synAt, p.hadSample = m.now, 0, hasSample
 		}
 	}
 	return asked

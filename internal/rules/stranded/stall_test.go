@@ -55,3 +55,17 @@ func TestUnansweredTestAfterMove(t *testing.T) {
 		}
 	}
 }
+
+// A test without clients covers only the switch, so the first client has the path tested again.
+func TestFirstClientRepeatsPathTest(t *testing.T) {
+	var conns []Conn
+	b, _ := newDrainBench(t, func(b *bench) { conns, b.d1.sockets = b.d1.sockets, nil })
+	b.d1.dropsTests = true
+	b.connect(b.d1, conns)
+	for _, want := range []Cause{Blocked, ""} {
+		if b.run(2 * testFor); b.d1.Drains()[0].Paths[0].Obstacle != want {
+			t.Fatalf("the paths are %+v, want the obstacle %q", b.d1.Drains()[0].Paths, want)
+		}
+		b.d1.dropsTests = false
+	}
+}
