@@ -220,6 +220,7 @@ var layoutFaults = []layoutFault{
 		s.step(0, s.forwarding("d1", false))
 		s.check(s.lab.Host("d1").Link(false))
 		s.step(switchOutage, s.forwarding("gw", true))
+		s.expireNeighbours("gw") // otherwise a random timer of its kernel would decide
 	}},
 	// A full conntrack table drops what would need a new entry, and sending an advert fails with EPERM.
 	{name: "table-full", twoOwners: true, on: []string{"flat", "unicast"}, play: func(s *layoutSite) {

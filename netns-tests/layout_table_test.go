@@ -203,7 +203,7 @@ var layoutFiles = []layoutFile{
 	{name: "plain", lines: ranked},
 	{name: "nopreempt", lines: ranked + "nopreempt"},
 	{name: "equal", lines: "priority 100"},
-	{name: "weighted", lines: "priority 100\ntrack_script {\nok\n}"},
+	{name: "weighted", lines: "priority 100\ntrack_script {\nok\n }"},
 	{name: "nginx", proxy: "nginx"},
 	{name: "haproxy", proxy: "haproxy"},
 }
