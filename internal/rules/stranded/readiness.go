@@ -52,7 +52,7 @@ type SendTest struct {
 	Addr netip.Addr
 }
 
-// TestArrived is a test frame that has passed. A SYN is first reported as Unanswered, and again with its reply.
+// TestArrived is a test that has reached this host. It is Unanswered if its reset came before any reply.
 type TestArrived struct {
 	VIP        netip.Addr
 	From       MAC
@@ -81,7 +81,7 @@ type testedPath struct {
 	dueAt     time.Duration
 	failedAt  time.Duration // when it became Blocked
 	asked     bool          // by the running round
-	synAt     time.Duration // when the first SYN of that round arrived, or 0
+	synAt     time.Duration // of the first unanswered test of that round, or 0
 	hadSample bool          // in the last round
 }
 
@@ -234,17 +234,19 @@ func (m *Machine) testArrived(ev TestArrived) {
 	if v.isFinishing() {
 		pause = retestInUse
 	}
-	// A strong-host rule drops packets only once the VIP is on lo. No test before the move can show that.
-	hasJustLeft := v.isFinishing() && m.now-v.leftAt < testFor
+	// A strong-host rule drops packets only once the VIP is on lo, so no test before the move shows it. The fence also
+	// drops them, but only for a moment.
+	hasJustLeft := v.isFinishing() && !v.present && m.now-v.leftAt < testFor
 	for _, c := range m.copies {
 		for _, p := range c.paths {
 			switch {
 			case p.domain != v.domain() || p.from != ev.From:
 			case !ev.Unanswered:
 				p.obstacle, p.dueAt, p.asked = "", m.now+pause, false
+			case !p.asked || !hasJustLeft:
 			case p.synAt == 0:
 				p.synAt = m.now
-			case p.asked && hasJustLeft && m.now-p.synAt >= replyLimit:
+			case m.now-p.synAt >= replyLimit:
 				p.fail(m.now)
 				v.rescan()
 			}

@@ -56,6 +56,17 @@ func TestUnansweredTestAfterMove(t *testing.T) {
 	}
 }
 
+// The fence of a former owner drops the first test after the move.
+func TestOneUnansweredTestEndsNothing(t *testing.T) {
+	b, conns := newDrainBench(t, nil)
+	b.d1.isStrong = true
+	b.move(b.d1, b.d2)
+	b.run(replyLimit - time.Millisecond)
+	b.d1.isStrong = false
+	b.run(2 * testFor)
+	b.drained(conns)
+}
+
 // A test without clients covers only the switch, so the first client has the path tested again.
 func TestFirstClientRepeatsPathTest(t *testing.T) {
 	var conns []Conn

@@ -109,7 +109,7 @@ func captureTests(v stranded.VIP) (*os.File, error) {
 
 const testLength = rawtcp.IPv6Len + rawtcp.TCPLen
 
-// readTests reports a SYN, and then its reply. A frame from a client on this host or in its containers cannot get
+// readTests reports the reply to a SYN, or the lack of one. A frame from a client on this host or in its containers cannot get
 // one, so its arrival is enough.
 func (r *Releaser) readTests(capture *os.File, vip netip.Addr, targets conntable.Targets) {
 	raw, err := capture.SyscallConn()
@@ -129,16 +129,19 @@ func (r *Releaser) readTests(capture *os.File, vip netip.Addr, targets conntable
 			if tcp == nil {
 				continue
 			}
-			sender, isReply := senders[binary.BigEndian.Uint32(tcp[8:])]
+			seq, ack, mac := binary.BigEndian.Uint32(tcp[4:]), binary.BigEndian.Uint32(tcp[8:]), stranded.MAC(link.Addr[:])
+			sender, isReply := senders[ack]
 			switch {
 			case isReply && from == vip && link.Pkttype == unix.PACKET_OUTGOING:
+				delete(senders, ack)
 				r.post(stranded.TestArrived{VIP: vip, From: sender})
 			case to != vip || link.Pkttype != unix.PACKET_HOST:
 			case from == testSource(vip) || targets.IsHere(from):
-				r.post(stranded.TestArrived{VIP: vip, From: stranded.MAC(link.Addr[:])})
+				r.post(stranded.TestArrived{VIP: vip, From: mac})
 			case tcp[13] == rawtcp.SYN:
-				senders[binary.BigEndian.Uint32(tcp[4:])+1] = stranded.MAC(link.Addr[:])
-				r.post(stranded.TestArrived{VIP: vip, From: stranded.MAC(link.Addr[:]), Unanswered: true})
+				senders[seq+1] = mac
+			case senders[seq] == mac:
+				r.post(stranded.TestArrived{VIP: vip, From: mac, Unanswered: true})
 			}
 		}
 	})
