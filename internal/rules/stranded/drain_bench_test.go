@@ -69,7 +69,7 @@ func (b *bench) actForDrain(d *director, a Action) {
 		to := map[*director]*director{b.d1: b.d2, b.d2: b.d1}[d]
 		isAwaited := slices.ContainsFunc(to.listening, func(v VIP) bool { return v.Addr == a.VIP.Addr })
 		if isAwaited && a.To == to.ready.Port && !to.dropsTests {
-			b.post(to, TestArrived{a.VIP.Addr, d.ready.Port, to.isStrong && to.kept[a.VIP.Addr]})
+			b.post(to, TestArrived{a.VIP.Addr, d.ready.Port, to.isStrong && to.kept[a.VIP.Addr], a.Like == Sample{}})
 		}
 	case Keep:
 		if d.kept[a.VIP.Addr] = true; d.keepFails != "" {

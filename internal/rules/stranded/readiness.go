@@ -52,11 +52,12 @@ type SendTest struct {
 	Addr netip.Addr
 }
 
-// TestArrived is a test that has reached this host. It is Unanswered if its reset came before any reply.
+// TestArrived is a test that has reached this host. It is Unanswered if its reset came before any reply, and
+// SwitchOnly if it had no Sample.
 type TestArrived struct {
-	VIP        netip.Addr
-	From       MAC
-	Unanswered bool
+	VIP                    netip.Addr
+	From                   MAC
+	Unanswered, SwitchOnly bool
 }
 
 func (Inspect) action()    {}
@@ -76,13 +77,13 @@ func (v VIP) domain() domain { return domain{v.Link, v.Addr.Is6()} }
 // testedPath is the way from one life of another director to this one.
 type testedPath struct {
 	domain
-	from      MAC
-	obstacle  Cause
-	dueAt     time.Duration
-	failedAt  time.Duration // when it became Blocked
-	asked     bool          // by the running round
-	synAt     time.Duration // of the first unanswered test of that round, or 0
-	hadSample bool          // in the last round
+	from     MAC
+	obstacle Cause
+	dueAt    time.Duration
+	failedAt time.Duration // when it became Blocked
+	asked    bool          // by the running round
+	synAt    time.Duration // of the first unanswered test of that round, or 0
+	sampleAt time.Duration // after a SwitchOnly test: from when a client makes it due, or 0
 }
 
 // round is the running test of all paths that are due.
@@ -216,10 +217,11 @@ func (m *Machine) askDuePaths(v *vip) (asked bool) {
 		if !c.live(m.now) || len(e.Port) != len(MAC{}) {
 			continue
 		}
-		p, hasSample := c.pathTo(v.domain(), MAC(e.Port)), v.open > 0
-		if m.now >= p.dueAt || hasSample && !p.hadSample {
+		p := c.pathTo(v.domain(), MAC(e.Port))
+		canImprove := p.sampleAt > 0 && m.now >= p.sampleAt && v.open > 0
+		if m.now >= p.dueAt || canImprove {
 			p.asked, asked = true, true
-			p.dueAt, p.synAt, p.hadSample = m.now, 0, hasSample
+			p.dueAt, p.synAt, p.sampleAt = m.now, 0, 0
 		}
 	}
 	return asked
@@ -230,20 +232,25 @@ func (m *Machine) testArrived(ev TestArrived) {
 	if v == nil {
 		return
 	}
-	pause := retestWorking
-	if v.isFinishing() {
-		pause = retestInUse
-	}
 	// A strong-host rule drops packets only once the VIP is on lo, so no test before the move shows it. The fence also
 	// drops them, but only for a moment.
-	hasJustLeft := v.isFinishing() && !v.present && m.now-v.leftAt < testFor
+	hasJustLeft := v.isFinishing() && m.now-v.leftAt < testFor
+	pause := retestWorking
+	if hasJustLeft {
+		pause = beat
+	} else if v.isFinishing() {
+		pause = retestInUse
+	}
 	for _, c := range m.copies {
 		for _, p := range c.paths {
 			switch {
 			case p.domain != v.domain() || p.from != ev.From:
 			case !ev.Unanswered:
 				p.obstacle, p.dueAt, p.asked = "", m.now+pause, false
-			case !p.asked || !hasJustLeft:
+				if ev.SwitchOnly {
+					p.sampleAt = m.now + inspectEvery
+				}
+			case !p.asked || !hasJustLeft || v.present:
 			case p.synAt == 0:
 				p.synAt = m.now
 			case m.now-p.synAt >= replyLimit:

@@ -74,7 +74,7 @@ func TestFirstClientRepeatsPathTest(t *testing.T) {
 	b.d1.dropsTests = true
 	b.connect(b.d1, conns)
 	for _, want := range []Cause{Blocked, ""} {
-		if b.run(2 * testFor); b.d1.Drains()[0].Paths[0].Obstacle != want {
+		if b.run(3 * testFor); b.d1.Drains()[0].Paths[0].Obstacle != want {
 			t.Fatalf("the paths are %+v, want the obstacle %q", b.d1.Drains()[0].Paths, want)
 		}
 		b.d1.dropsTests = false

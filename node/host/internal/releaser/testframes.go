@@ -137,7 +137,7 @@ func (r *Releaser) readTests(capture *os.File, vip netip.Addr, targets conntable
 				r.post(stranded.TestArrived{VIP: vip, From: sender})
 			case to != vip || link.Pkttype != unix.PACKET_HOST:
 			case from == testSource(vip) || targets.IsHere(from):
-				r.post(stranded.TestArrived{VIP: vip, From: mac})
+				r.post(stranded.TestArrived{VIP: vip, From: mac, SwitchOnly: from == testSource(vip)})
 			case tcp[13] == rawtcp.SYN:
 				senders[seq+1] = mac
 			case senders[seq] == mac:
