@@ -54,7 +54,7 @@ func (w *worker) change(op *netstate.Op) {
 		defer w.keepRoutes()
 	}
 	if op.Remove && op.Kind() == netstate.Address {
-		w.bridge(op.Address.Prefix.Addr())
+		w.bridge(op.Address.Prefix.Addr(), op.Dev)
 	}
 	w.install.Change(rtnetlink.Change{Op: op, Index: index})
 	if !op.Remove && op.Kind() == netstate.Address {

@@ -36,7 +36,10 @@ func (w *worker) drained(a netip.Addr) (stranded.VIP, bool) {
 // bridge keeps a VIP on lo before a healthy owner removes it. Without either address, a host that forwards
 // would route the packets that still arrive, and might masquerade or reject them. The checker worker
 // reports any failure, because it does the same a moment later.
-func (w *worker) bridge(a netip.Addr) {
+//
+// A VIP on a virtual interface does not wait for that. While two hosts send from its MAC address, the switch
+// delivers to either, and this one would reset the other's new clients.
+func (w *worker) bridge(a netip.Addr, dev string) {
 	v, isDrained := w.drained(a)
 	isRelieved := func(d node.Detail) bool { return d.Config.Name == v.Instance && d.Relieved }
 	if !isDrained || !slices.ContainsFunc(w.machine.Details(), isRelieved) {
@@ -45,12 +48,16 @@ func (w *worker) bridge(a netip.Addr) {
 	w.install.AfterQueued(func() {
 		done := make(chan struct{})
 		go func() {
+			defer w.loop.Do(w.keepRoutes) // the VIP may have left by then
 			defer close(done)
 			// The rule gets its full time, because replacing it is slow.
 			if keptaddr.List()[a] == 0 && keptaddr.Silence(a, v.DrainTime+stranded.KeepMargin) == nil {
 				_ = keptaddr.Add(a, bridgeFor)
 			}
 		}()
+		if dev != v.Link {
+			return
+		}
 		select {
 		case <-done:
 		case <-time.After(bridgeWait):
