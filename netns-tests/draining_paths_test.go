@@ -101,55 +101,46 @@ func TestDrainIsJudgedByItsConnections(t *testing.T) {
 	})
 }
 
-// The path test passes the former owner's firewall, before the move and with the kept address.
-func TestDrainTestsTheFirewall(t *testing.T) {
+// A drain ends if the former owner's firewall drops its packets, and uses up none of a client's limits.
+func TestDrainBehindFirewall(t *testing.T) {
 	t.Parallel()
 	const input = "table inet host { chain input { type filter hook input priority 0; %s; }; }"
-	t.Run("before the move", func(t *testing.T) {
-		s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
-		s.begin()
-		s.wait(localPort, "d1")
-		s.nft("d1", fmt.Sprintf(input, fmt.Sprintf("ether saddr %s tcp dport %d drop", s.mac("d2"), localPort)))
-		s.signal(syscall.SIGKILL, s.worker("d2", "checker", nil)) // its next life is tested at once
-		s.comesToPrint(15*time.Second, "d2", "status", "would break the connections", "firewall")
-		s.nft("d1", "delete table inet host")
-		s.eventually(3*time.Second, "the warning ends", func() string {
-			out := s.ctl("d1", "status")
-			return either(strings.Contains(out, "would break"), out, "")
+	for name, rule := range map[string]func(drainingSite) string{
+		"strong host": func(drainingSite) string {
+			return "iif != lo fib daddr . iif type != { local, broadcast, multicast } drop"
+		},
+		"other MAC address": func(s drainingSite) string {
+			return fmt.Sprintf("ether saddr %s tcp dport %d drop", s.mac("d2"), localPort)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
+			s.nft("d1", fmt.Sprintf(input, rule(s)))
+			s.begin()
+			old := s.wait(localPort, "d1")
+			drain := s.drain("d1")
+			s.servesNew("d2")
+			s.failWithin(stallNoticed, old)
+			s.returns(drain, "firewall")
+			s.tidy()
 		})
-	})
-	t.Run("strong host", func(t *testing.T) {
+	}
+	t.Run("no new connections", func(t *testing.T) {
 		s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
-		s.nft("d1", fmt.Sprintf(input, "iif != lo fib daddr . iif type != { local, broadcast, multicast } drop"))
+		s.nft("d1", fmt.Sprintf(input, "ct state established accept"))
 		s.begin()
 		old := s.wait(localPort, "d1")
+		s.nft("d1", fmt.Sprintf(input, fmt.Sprintf("tcp dport %d tcp flags syn counter drop", localPort)))
 		drain := s.drain("d1")
-		s.servesNew("d2")
-		s.failWithin(stallNoticed, old)
-		s.returns(drain, "firewall")
-		s.tidy()
-	})
-	t.Run("two backups", func(t *testing.T) { // they test at the same moment, in the name of the same client
-		s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
-		s.addThird()
-		s.begin()
-		s.connect("client", netip.AddrPortFrom(vip, localPort), "d1")
-		s.signal(syscall.SIGKILL, s.worker("d1", "checker", nil)) // its next life tests both paths
-		for end := time.Now().Add(stallNoticed); time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
-			if out := s.tryCtl("d1", "status").out; strings.Contains(out, "would break") {
-				s.Fatal(out)
-			}
-		}
-	})
-	t.Run("known clients only", func(t *testing.T) {
-		s := newDrainingSite(t, waitingConf{cluster: drainFor(120)})
-		s.nft("d1", fmt.Sprintf(input, "ct state established accept; ct state invalid meta l4proto tcp drop;"+
-			" tcp dport 224-255 drop; ip saddr 198.18.0.0/15 drop; ip6 saddr 2001:2::/48 drop"))
-		s.begin()
-		old, drain := s.drainWithClients()
+		s.eventually(10*time.Second, "the VIPs leave d1", func() string {
+			return s.run("d1", "ip -o address show dev eth0 | grep -F -e .240/ -e ::241/; true")
+		})
 		time.Sleep(stallNoticed)
 		s.survive("some path tests", old, "d1")
 		s.stillWaits(drain)
+		if counted := s.run("d1", "nft list table inet host | grep 'packets [1-9]'; true"); counted != "" {
+			t.Errorf("d1 has received a SYN: %s", counted)
+		}
 	})
 }
 

@@ -72,7 +72,8 @@ func worseConns(kind string, conns, ref []connCost, chance int, margin time.Dura
 	refWaits := sortedWaits(ref)
 	for i, wait := range sortedWaits(conns) {
 		// An outage that is longer by the margin can make a request wait for its next retransmission.
-		limit := 2*(refWaits[i]+margin) + firstRetransmission
+		// One more connection that meets it by chance moves the others down a rank.
+		limit := 2*(refWaits[max(0, i-min(chance, 1))]+margin) + firstRetransmission
 		if wait > limit {
 			return append(problems, fmt.Sprintf("%s connections waited %v, keepalived's %v",
 				kind, sortedWaits(conns), refWaits))

@@ -200,8 +200,10 @@ const (
 var layoutFaults = []layoutFault{
 	{name: "none"},
 	{name: "power", play: func(s *layoutSite) { s.powerOff("d1") }},
-	{name: "reboot-backup", length: downTime + spanningTree, play: func(s *layoutSite) { s.reboot("d2") }},
-	{name: "reboot-owner", length: downTime + spanningTree, play: func(s *layoutSite) { s.reboot("d1") }},
+	{name: "reboot-backup", length: downTime + spanningTree,
+		play: func(s *layoutSite) { s.reboot("d2", netns.FirstSwitch) }},
+	{name: "reboot-owner", length: downTime + spanningTree,
+		play: func(s *layoutSite) { s.reboot("d1", netns.FirstSwitch) }},
 	{name: "cut", length: downTime, play: func(s *layoutSite) {
 		s.step(0, s.forwarding("d1", false))
 		s.step(downTime, s.forwarding("d1", true))
@@ -222,6 +224,12 @@ var layoutFaults = []layoutFault{
 		s.step(switchOutage, s.forwarding("gw", true))
 		s.expireNeighbours("gw") // otherwise a random timer of its kernel would decide
 	}},
+	{name: "mute", twoOwners: true, on: []string{"flat", "unicast", "long-arp"}, play: func(s *layoutSite) {
+		s.nft("d1", "table inet mute { chain out { type filter hook output priority 0; meta l4proto 112 drop; }; }")
+	}},
+	// Only the network for VRRP runs spanning tree.
+	{name: "reboot-vrrp-port", length: downTime + spanningTree, on: []string{"vrrp-net", "crossover", "v6-heartbeat"},
+		play: func(s *layoutSite) { s.reboot("d1", secondSwitch) }},
 	// A full conntrack table drops what would need a new entry, and sending an advert fails with EPERM.
 	{name: "table-full", twoOwners: true, on: []string{"flat", "unicast"}, play: func(s *layoutSite) {
 		const rules = "meta l4proto 112 drop; iif != lo tcp flags == syn drop"
@@ -253,15 +261,15 @@ func (s *layoutSite) powerOff(d string) {
 	s.check(s.lab.Remove(d))
 }
 
-// reboot gives a director a new kernel. Only the first switch runs spanning tree.
-func (s *layoutSite) reboot(d string) {
+// reboot gives a director a new kernel. Only one switch runs spanning tree.
+func (s *layoutSite) reboot(d, blocking string) {
 	s.powerOff(d)
 	s.sleepUntil(downTime - time.Second)
 	s.addDirector(d)
-	s.check(s.lab.Host(d).Forward(false, netns.FirstSwitch))
+	s.check(s.lab.Host(d).Forward(false, blocking))
 	s.configure(d)
 	s.step(downTime, func() error { s.startDaemon(d); return nil })
-	s.step(downTime+spanningTree, s.forwarding(d, true, netns.FirstSwitch))
+	s.step(downTime+spanningTree, s.forwarding(d, true, blocking))
 }
 
 // move takes d1 out of service in the least disruptive way that its daemon offers, and waits until d2 has the VIP.

@@ -102,6 +102,9 @@ var layouts = []layout{
 	{name: "xmit-base", instances: oneInstance("eth0", usualVIP, "use_vmac\nvmac_xmit_base\n"+unicastPeers)},
 	{name: "ipv6", ipv6: true, director: ipv6Host, client: ipv6Host, gateway: ipv6Gateway,
 		instances: oneInstance("eth0", "fd02::240/64", ""), clients: nearAndFar("fd02::240")},
+	{name: "v6-heartbeat", ipv6: true, cards: []string{secondSwitch}, director: ipv6Host + secondAddress,
+		client: ipv6Host, gateway: ipv6Gateway, members: "10.0.1", only: regexp.MustCompile("/reboot-vrrp-port"),
+		instances: oneInstance("eth1", "fd02::240/64 dev eth0", ""), clients: nearAndFar("fd02::240")},
 	// The kernel chooses the VIP as the source of nginx's requests to the other director.
 	{name: "v6-upstreams", ipv6: true, director: ipv6Host, client: ipv6Host, gateway: ipv6Gateway,
 		instances: oneInstance("eth0", "fd02::240/64", ""), clients: nearAndFar("fd02::240"),

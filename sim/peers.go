@@ -51,6 +51,7 @@ func (d *daemon) testify(to *daemon, data []byte) {
 	var q node.PeerQuery
 	if json.Unmarshal(data, &q) == nil && d.works() {
 		reply := d.proc.m.Testify(d.k.Mono(), q)
+		reply.Admits = reply.Mute // a simulated filter has no state
 		d.write(to, topicTestimony, cluster.JSON(reply))
 		if q.Priority > 0 || q.Yielded > 0 || reply.Owns && q.Of == "" {
 			d.feed(node.Claims{PeerQuery: q})

@@ -122,14 +122,24 @@ func (s *Set) Query(ctx context.Context, list []node.PeerQuery) {
 func (s *Set) queryMember(ctx context.Context, m cluster.Member, list []node.PeerQuery) {
 	got, err := s.Fleet.Client(m).Testify(ctx, list)
 	if err == nil && len(got) <= len(list) {
+		admits := slices.ContainsFunc(got, func(r node.PeerReply) bool { return r.Mute }) && acceptsConnection(ctx, m)
 		for i := range got {
-			got[i].From = m.Name
+			got[i].From, got[i].Admits = m.Name, admits
 		}
 		err = s.workers.Send(workers.VRRP, supervisor.Message{Kind: supervisor.KindWitness, Testimony: got})
 	}
 	if err != nil {
 		s.self.Log.Debug("a director did not answer a query about VIP owners", "member", m.Name, "error", err)
 	}
+}
+
+// acceptsConnection opens a connection to a member's cluster port, because the existing ones pass a full conntrack table.
+func acceptsConnection(ctx context.Context, m cluster.Member) bool {
+	conn, err := fleet.Dialer(100*time.Millisecond).DialContext(ctx, "tcp", m.Address)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil
 }
 
 // HandleQuery answers another director's query about the masters that this one hears.

@@ -22,6 +22,7 @@
 //	readiness.go the owner tests whether the others could pass packets on to it
 //	finish.go    the former owner keeps the VIP as a silent address, and decides when that ends
 //	stall.go     it ends the drain if the connections make no progress
+//	firewall.go  it also does if its firewall drops their packets
 //	forward.go   the new owner has its kernel pass the listed connections on
 //	hold.go      it then resets the connections that no list has
 //	drains.go    the status and the events

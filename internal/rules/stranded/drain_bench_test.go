@@ -25,7 +25,6 @@ type drainKernel struct {
 	refuses    bool // every Forward
 	scanFails  bool
 	dropsTests bool     // on their way to this host
-	isStrong   bool     // it does not answer for a kept address
 	isSlow     bool     // changes of nftables wait in queued
 	queued     []func() // in order
 }
@@ -69,7 +68,7 @@ func (b *bench) actForDrain(d *director, a Action) {
 		to := map[*director]*director{b.d1: b.d2, b.d2: b.d1}[d]
 		isAwaited := slices.ContainsFunc(to.listening, func(v VIP) bool { return v.Addr == a.VIP.Addr })
 		if isAwaited && a.To == to.ready.Port && !to.dropsTests {
-			b.post(to, TestArrived{a.VIP.Addr, d.ready.Port, to.isStrong && to.kept[a.VIP.Addr], a.Like == Sample{}})
+			b.post(to, TestArrived{a.VIP.Addr, d.ready.Port})
 		}
 	case Keep:
 		if d.kept[a.VIP.Addr] = true; d.keepFails != "" {

@@ -1,6 +1,7 @@
 package stranded
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 )
@@ -77,7 +78,6 @@ func (m *Machine) followStanding(v *vip, standing Standing, present bool) {
 		m.endFinish(v, Outcome{Cause: Returned})
 	case v.isFinishing() && v.present && !present: // its routes have left now
 		m.keep(v)
-		m.retest(v)
 	case !hasLeft || v.DrainTime == 0:
 	case standing != Relieved:
 		v.last = &Outcome{Cause: Failed, Connections: v.open}
@@ -117,6 +117,7 @@ func (m *Machine) advanceFinish(isBeat bool) {
 		}
 		heir := m.followHeir(v)
 		m.followFlow(v, heir != nil)
+		m.testFirewall(v)
 		if !v.isListed && m.hasListed(v) {
 			v.isListed, m.changed = true, true
 		}
@@ -142,8 +143,8 @@ func (m *Machine) followHeir(v *vip) (heir *listCopy) {
 		}
 		if e.Role == serves && v.servedAt == 0 {
 			v.servedAt = m.now
-			m.retest(v) // the firewall may treat the kept address differently
-			v.rescan()  // for the clients that arrived until its announcement
+			m.retest(v)
+			v.rescan() // for the clients that arrived until its announcement
 		}
 	}
 	return heir
@@ -156,7 +157,6 @@ func (m *Machine) outcomeOf(v *vip, heir *listCopy) Outcome {
 	if heir != nil {
 		obstacle = m.obstacleFrom(heir, v)
 	}
-	isRefuted := obstacle == Blocked && v.stall.flow.Busy > 0 // a firewall may limit only new connections
 	switch {
 	case v.DrainTime == 0:
 		return Outcome{Cause: Stopped}
@@ -166,9 +166,9 @@ func (m *Machine) outcomeOf(v *vip, heir *listCopy) Outcome {
 		return Outcome{Cause: Unlisted}
 	case v.open == 0 && m.hasListed(v):
 		return Outcome{Cause: Finished}
-	case obstacle != "" && obstacle != Untested && !isRefuted:
+	case obstacle != "" && obstacle != Untested:
 		return Outcome{Cause: obstacle, Node: heir.member}
-	case v.stall.isProven():
+	case v.stall.isProven() || v.stall.isDropped():
 		return Outcome{Cause: Stalled}
 	case !v.hasHeir && m.now-v.leftAt >= successorWait:
 		return Outcome{Cause: NoSuccessor}
@@ -203,7 +203,7 @@ func (m *Machine) nextFinish() time.Duration {
 	next := never
 	for _, v := range m.vips {
 		if v.isFinishing() {
-			next = min(next, v.keepsUntil)
+			next = min(next, v.keepsUntil, cmp.Or(v.stall.firewall.dueAt, never))
 		}
 	}
 	return next

@@ -71,8 +71,6 @@ type entry struct {
 	Obstacle Cause `json:"no,omitempty"`
 	// Listens asks for a test frame.
 	Listens bool `json:"ask,omitempty"`
-	// Sample is the connection that the frame imitates: the VIP's port and a client. It may be missing.
-	Sample Sample `json:"like,omitzero"`
 	// List is missing unless the VIP has just left the sender.
 	List listState `json:"list,omitempty"`
 

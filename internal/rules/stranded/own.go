@@ -101,7 +101,7 @@ func (m *Machine) scanned(ev Scanned) {
 	o.pacers[s].finish(ev)
 	for _, v := range m.vips {
 		if s == Sockets && v.isFinishing() {
-			v.stall.flow, v.stall.flowAt = ev.Flows[v.Addr], o.pacers[s].began
+			v.stall.flow, v.stall.flowAt, v.stall.scannedAt = ev.Flows[v.Addr], o.pacers[s].began, m.now
 		}
 	}
 	if ev.Failed || ev.equals(o.last[s]) {

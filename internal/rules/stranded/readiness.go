@@ -8,7 +8,7 @@ import (
 
 // A switch or a hypervisor may drop a frame whose source address is a client's. So an owner tests the path
 // from each other director before it relies on it: its notice says that it listens, and the others send
-// such a frame. See Sample for its way through this host. One VIP stands for all of its interface and address family.
+// such a frame. One VIP stands for all of its interface and address family.
 
 const (
 	// inspectEvery is the interval of looking at this host's interfaces and settings.
@@ -20,8 +20,6 @@ const (
 	retestWorking, retestSoon = time.Minute, 10 * time.Second
 	// retestInUse is the pause during a drain. If the path breaks, the clients hang for that long plus testFor.
 	retestInUse = 5 * time.Second
-	// replyLimit is how long this host's reply to a test may wait for ARP.
-	replyLimit = 400 * time.Millisecond
 )
 
 // Inspect asks for the Readiness of the VIPs with drain_connections. Inspection answers.
@@ -45,19 +43,16 @@ type Listen struct{ VIPs []VIP }
 
 // SendTest sends a frame to a director, from an address that is not this host's.
 type SendTest struct {
-	VIP  VIP
-	Like Sample
-	To   MAC
+	VIP VIP
+	To  MAC
 	// Addr is as in a Passage.
 	Addr netip.Addr
 }
 
-// TestArrived is a test that has reached this host. It is Unanswered if its reset came before any reply, and
-// SwitchOnly if it had no Sample.
+// TestArrived is a captured test frame.
 type TestArrived struct {
-	VIP                    netip.Addr
-	From                   MAC
-	Unanswered, SwitchOnly bool
+	VIP  netip.Addr
+	From MAC
 }
 
 func (Inspect) action()    {}
@@ -82,8 +77,6 @@ type testedPath struct {
 	dueAt    time.Duration
 	failedAt time.Duration // when it became Blocked
 	asked    bool          // by the running round
-	synAt    time.Duration // of the first unanswered test of that round, or 0
-	sampleAt time.Duration // after a SwitchOnly test: from when a client makes it due, or 0
 }
 
 // round is the running test of all paths that are due.
@@ -217,11 +210,8 @@ func (m *Machine) askDuePaths(v *vip) (asked bool) {
 		if !c.live(m.now) || len(e.Port) != len(MAC{}) {
 			continue
 		}
-		p := c.pathTo(v.domain(), MAC(e.Port))
-		canImprove := p.sampleAt > 0 && m.now >= p.sampleAt && v.open > 0
-		if m.now >= p.dueAt || canImprove {
+		if p := c.pathTo(v.domain(), MAC(e.Port)); m.now >= p.dueAt {
 			p.asked, asked = true, true
-			p.dueAt, p.synAt, p.sampleAt = m.now, 0, 0
 		}
 	}
 	return asked
@@ -232,30 +222,14 @@ func (m *Machine) testArrived(ev TestArrived) {
 	if v == nil {
 		return
 	}
-	// A strong-host rule drops packets only once the VIP is on lo, so no test before the move shows it. The fence also
-	// drops them, but only for a moment.
-	hasJustLeft := v.isFinishing() && m.now-v.leftAt < testFor
 	pause := retestWorking
-	if hasJustLeft {
-		pause = beat
-	} else if v.isFinishing() {
+	if v.isFinishing() {
 		pause = retestInUse
 	}
 	for _, c := range m.copies {
 		for _, p := range c.paths {
-			switch {
-			case p.domain != v.domain() || p.from != ev.From:
-			case !ev.Unanswered:
+			if p.domain == v.domain() && p.from == ev.From {
 				p.obstacle, p.dueAt, p.asked = "", m.now+pause, false
-				if ev.SwitchOnly {
-					p.sampleAt = m.now + inspectEvery
-				}
-			case !p.asked || !hasJustLeft || v.present:
-			case p.synAt == 0:
-				p.synAt = m.now
-			case m.now-p.synAt >= replyLimit:
-				p.fail(m.now)
-				v.rescan()
 			}
 		}
 	}
@@ -267,7 +241,7 @@ func (m *Machine) sendTests(c *listCopy) {
 		v := m.byAddr[e.VIP]
 		canSend := v != nil && v.DrainTime > 0 && v.ready.Port != MAC{}
 		if e.Listens && len(e.Port) == len(MAC{}) && canSend {
-			m.emit(SendTest{v.VIP, e.Sample.of(v), MAC(e.Port), e.addrOnPort()})
+			m.emit(SendTest{v.VIP, MAC(e.Port), e.addrOnPort()})
 		}
 	}
 }
@@ -293,8 +267,5 @@ func (m *Machine) describeDrain(v *vip, e *entry) {
 	}
 	e.Obstacle = v.obstacle()
 	e.Listens = slices.ContainsFunc(m.round.vips, func(o VIP) bool { return o.Addr == v.Addr })
-	if e.Listens {
-		e.Sample = m.sampleOf(v)
-	}
 	e.List = m.listStateOf(v)
 }

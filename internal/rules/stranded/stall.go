@@ -24,11 +24,12 @@ const (
 	witnesses = 32
 )
 
-// Flow counts the sockets of a VIP by their progress. An idle one is in neither count.
+// Flow counts the sockets of a VIP by their progress. An idle one is neither moving nor stalled.
 type Flow struct {
-	Moving  int // a segment has arrived within movingFor, and none is being retransmitted
-	Busy    int // of those, the segment has arrived within replyLimit
-	Stalled int // a segment has been retransmitted twice
+	Moving  int           // a segment has arrived within movingFor, and none is being retransmitted
+	Stalled int           // a segment has been retransmitted twice
+	Sockets int           // all of them
+	Quiet   time.Duration // since any has heard from its client
 }
 
 // Count adds a socket to the Flows. quiet is the time since its client's last segment.
@@ -36,15 +37,18 @@ func (s *Scanned) Count(c Conn, retransmits int, quiet time.Duration) {
 	if s.Flows == nil {
 		s.Flows = map[netip.Addr]Flow{}
 	}
+	if !isRemote(c) {
+		return
+	}
 	f := s.Flows[c.VIP()]
+	if f.Sockets++; f.Sockets == 1 || quiet < f.Quiet {
+		f.Quiet = quiet
+	}
 	switch {
-	case !isRemote(c):
 	case retransmits >= 2:
 		f.Stalled++
 	case retransmits == 0 && quiet < movingFor:
-		if f.Moving++; quiet < replyLimit {
-			f.Busy++
-		}
+		f.Moving++
 	}
 	s.Flows[c.VIP()] = f
 }
@@ -53,6 +57,7 @@ func (s *Scanned) Count(c Conn, retransmits int, quiet time.Duration) {
 type stall struct {
 	flow      Flow          // of the last scan
 	flowAt    time.Duration // when that scan began
+	scannedAt time.Duration // when its result arrived
 	doubtFrom time.Duration // 0 without a doubt
 	// A successor that falls silent may have failed. The verdict waits until graceUntil for the next one.
 	heirSilent bool
@@ -62,6 +67,8 @@ type stall struct {
 	// A connection with DNAT may have no socket on this host, so its captured answer stands in for that.
 	published  map[Conn]bool
 	answeredAt time.Duration
+
+	firewall firewallTest
 }
 
 // followFlow begins and ends the doubt about a drain, and tickles some clients meanwhile.
@@ -102,9 +109,19 @@ func (m *Machine) nextWitnesses(v *vip) (probes []Probe) {
 
 func (m *Machine) hearWitnesses(answers Answers) {
 	for _, v := range m.vips {
-		isWitness := func(a Answer) bool { return a.Kind == Holds && v.stall.published[a.Conn] }
-		if v.stall.doubtFrom > 0 && slices.ContainsFunc(answers, isWitness) {
-			v.stall.answeredAt = m.now
+		s := &v.stall
+		hasAnswer := func(published bool) bool {
+			return slices.ContainsFunc(answers, func(a Answer) bool {
+				isPublished, isWitness := s.published[a.Conn]
+				return a.Kind == Holds && isWitness && isPublished == published
+			})
+		}
+		if s.doubtFrom > 0 && hasAnswer(true) {
+			s.answeredAt = m.now
+		}
+		if t := &s.firewall; t.dueAt > 0 && t.answeredAt == 0 && m.now >= t.from+fenceLifts && hasAnswer(false) {
+			t.answeredAt = m.now
+			v.rescan()
 		}
 	}
 }

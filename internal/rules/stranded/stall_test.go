@@ -41,42 +41,27 @@ func TestFailedPathTestDoesNotLinger(t *testing.T) {
 	}
 }
 
-// A test that arrives without a reply ends the drain within a second, unless connections are being served.
-func TestUnansweredTestAfterMove(t *testing.T) {
-	for flow, ends := range map[Flow]bool{{}: true, {Moving: 9}: true, {Moving: 1, Busy: 1}: false} {
+// A tickled client's answer that reaches no socket ends the drain within a second.
+func TestDroppedAnswerEndsDrain(t *testing.T) {
+	for _, c := range []struct {
+		quiet         time.Duration
+		answers, ends bool
+	}{
+		{time.Minute, true, true},
+		{time.Minute, false, false}, // a router drops the tickles
+		{10 * time.Millisecond, true, false},
+	} {
 		b, conns := newDrainBench(t, nil)
-		b.d1.isStrong, b.d1.flow = true, flow
+		b.d1.flow = Flow{Sockets: 3, Quiet: c.quiet}
+		for _, conn := range conns {
+			b.paths[conn] = &path{isCut: !c.answers}
+		}
 		b.move(b.d1, b.d2)
-		if b.run(time.Second); !ends {
-			b.run(3 * testFor)
+		if b.run(time.Second); !c.ends {
+			b.run(2 * holdLasts)
 			b.drained(conns)
-		} else if last := b.d1.Drains()[0].Last; last == nil || last.Cause != Blocked {
-			t.Errorf("%+v: the outcome is %+v", flow, last)
+		} else if last := b.d1.Drains()[0].Last; last == nil || last.Cause != Stalled {
+			t.Errorf("%+v: the outcome is %+v", c, last)
 		}
-	}
-}
-
-// The fence of a former owner drops the first test after the move.
-func TestOneUnansweredTestEndsNothing(t *testing.T) {
-	b, conns := newDrainBench(t, nil)
-	b.d1.isStrong = true
-	b.move(b.d1, b.d2)
-	b.run(replyLimit - time.Millisecond)
-	b.d1.isStrong = false
-	b.run(2 * testFor)
-	b.drained(conns)
-}
-
-// A test without clients covers only the switch, so the first client has the path tested again.
-func TestFirstClientRepeatsPathTest(t *testing.T) {
-	var conns []Conn
-	b, _ := newDrainBench(t, func(b *bench) { conns, b.d1.sockets = b.d1.sockets, nil })
-	b.d1.dropsTests = true
-	b.connect(b.d1, conns)
-	for _, want := range []Cause{Blocked, ""} {
-		if b.run(3 * testFor); b.d1.Drains()[0].Paths[0].Obstacle != want {
-			t.Fatalf("the paths are %+v, want the obstacle %q", b.d1.Drains()[0].Paths, want)
-		}
-		b.d1.dropsTests = false
 	}
 }

@@ -55,7 +55,7 @@ const (
 	Failed       Cause = "failed"        // the former owner was not healthy
 	NoSuccessor  Cause = "no-successor"  // no member is known to have the VIP
 	Untested     Cause = "untested"      // the path has no result yet
-	Blocked      Cause = "blocked"       // the test packets do not arrive, or get no reply
+	Blocked      Cause = "blocked"       // the test packets do not arrive
 	Stalled      Cause = "stalled"       // the connections make no progress
 	NotEthernet  Cause = "not-ethernet"  // the VIP's interface has no MAC address
 	NoForwarding Cause = "no-forwarding" // the other director cannot set up its nftables rules
@@ -84,8 +84,7 @@ func (c Cause) Explain(former, successor string) string {
 		return "the path from " + successor + " to " + former + " has not been tested yet"
 	case Blocked:
 		return "packets with a client's address do not get from " + successor + " to " + former +
-			" and back; look for port security or anti-spoofing on the switch or hypervisor, and at the firewall, " +
-			"rp_filter and routes of " + former
+			"; look for port security or anti-spoofing on the switch or hypervisor"
 	case Stalled:
 		return "the connections made no progress; check the firewall and the routes of " + former +
 			", and the path to it from " + successor

@@ -128,7 +128,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.Sought:
 		e.probeSegment(ev.PeerQuery)
 	case event.Answered:
-		e.heardHost(ev.Interface)
+		e.heardHost(ev)
 	case event.GatewayAnswered:
 		e.gatewayAnswered(ev)
 	case event.PingReply:

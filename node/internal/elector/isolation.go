@@ -111,8 +111,18 @@ func (i *instance) seekOtherOwner(e *Elector) {
 	}
 }
 
-// heardHost takes a packet that ends the silence of an interface.
-func (e *Elector) heardHost(link string) {
+// heardHost takes a packet that ends the silence of an interface. A director that has clients on another network has
+// drawn them already, so yielding would only break their connections again.
+func (e *Elector) heardHost(ev event.Answered) {
+	link := ev.Interface
+	servesElsewhere := func(i *instance) bool {
+		return i.cfg.Interface.V == link &&
+			slices.ContainsFunc(i.all, func(v config.Address) bool { return e.parent(i.dev(v)) != link })
+	}
+	if ev.Elsewhere && slices.ContainsFunc(e.instances, servesElsewhere) {
+		e.neighbours.monitor.Keep(func(other string) bool { return other != link })
+		e.neighbours.changed = true
+	}
 	if !e.neighbours.monitor.Heard(e.now, link) {
 		return
 	}

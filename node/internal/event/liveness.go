@@ -41,6 +41,8 @@ type AskOwner struct {
 type Answered struct {
 	Interface string
 	Addr      netip.Addr
+	// Elsewhere says that the packet was for a VIP, and has arrived on another interface.
+	Elsewhere bool
 }
 
 // OwnerSilent reports that an owner has not answered for some time. For 0 means it answers again.

@@ -134,6 +134,8 @@ type PeerReply struct {
 	Owns  bool          `json:"owns,omitempty"` // it is the master in question
 	// Mute comes with Owns, and says that its kernel refuses to send its adverts.
 	Mute bool `json:"mute,omitempty"`
+	// Admits comes with Mute, and says that it has accepted a new connection from the asking director.
+	Admits bool `json:"admits,omitempty"`
 	// Resigns says that it is drained. Older releases set it only with Owns.
 	Resigns bool `json:"resigns,omitempty"`
 	// Owner and Priority are its own if it is another master. Priority is also set with Owns. A backup

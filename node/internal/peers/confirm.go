@@ -99,10 +99,11 @@ func (p *Instance) missed(c *confirmation) (time.Duration, bool) {
 	return w.Missed, ok && w.Ends == c.ends
 }
 
-// vouches reports whether a master's own reply counts. The fault that stops its adverts may stop its clients too, as a
-// full conntrack table does. So it is replaced as under keepalived, unless this director has a fault too.
+// vouches reports whether a master's own reply counts. A fault that stops its adverts and new connections, as a full
+// conntrack table does, stops its clients too. So it is replaced as under keepalived, unless this director has a fault.
 func (p *Instance) vouches(r event.PeerReply) bool {
-	return r.Owns && (!r.Mute || p.router.CannotSend() || p.Lowered)
+	isClosed := r.Mute && !r.Admits
+	return r.Owns && (!isClosed || p.router.CannotSend() || p.Lowered)
 }
 
 func (p *Instance) confirmReply(now time.Duration, c *confirmation, r event.PeerReply) {

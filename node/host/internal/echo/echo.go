@@ -18,6 +18,7 @@ var ErrStalled = errors.New("this process has stalled, so it may have missed a r
 type Series struct {
 	Count, Size    int // Size includes the headers
 	Every, Timeout time.Duration
+	From           netip.Addr // optional
 }
 
 // Send returns the number of replies. A ping that the host's firewall or interface drops has none.
@@ -34,6 +35,9 @@ func Send(ctx context.Context, to netip.Addr, s Series) (replies int, err error)
 	}
 	p := probing.New(to.String())
 	p.Count, p.Size, p.Interval, p.Timeout, p.RecordRtts = s.Count, s.Size-headers, s.Every, s.Timeout, false
+	if s.From.IsValid() {
+		p.Source = s.From.String()
+	}
 	p.SetLogger(probing.NoopLogger{})
 	p.SetPrivileged(true)
 	p.SetDoNotFragment(true)

@@ -52,7 +52,7 @@ func Observe(ctx context.Context, l pathcheck.Observe) (o pathcheck.Observation,
 	if l.Large {
 		o.Size = min(cmp.Or(route.MTU, link.Attrs().MTU), maxSize)
 	}
-	err = test(ctx, &o, link, l.Asks)
+	err = test(ctx, &o, link, ownAddress(link, o.Route.Gateway, l.VIP), l.Asks)
 	return o, err
 }
 
@@ -69,20 +69,20 @@ func lookUp(vip, client netip.Addr, named *pathcheck.Route) (route *netlink.Rout
 }
 
 // test sends the pings and requests of an observation.
-func test(ctx context.Context, o *pathcheck.Observation, link netlink.Link, asks int) error {
+func test(ctx context.Context, o *pathcheck.Observation, link netlink.Link, own netip.Prefix, asks int) error {
 	var (
 		beside           sync.WaitGroup
 		large, small     int
 		largeErr, askErr error
 	)
 	if o.Size > 0 {
-		beside.Go(func() { large, largeErr = ping(ctx, o.Route, 1, o.Size) })
+		beside.Go(func() { large, largeErr = ping(ctx, own.Addr(), o.Route, 1, o.Size) })
 		time.Sleep(pingInterval)
 	}
 	if asks > 0 && len(link.Attrs().HardwareAddr) == 6 {
-		beside.Go(func() { askErr = ask(o, link, asks) })
+		beside.Go(func() { askErr = ask(o, link, own, asks) })
 	}
-	small, err := ping(ctx, o.Route, 1, smallSize)
+	small, err := ping(ctx, own.Addr(), o.Route, 1, smallSize)
 	beside.Wait()
 	o.Pinged, o.LargePinged = small > 0, large > 0
 	if largeErr != nil && !o.LargeAnswered { // it counts as not sent
@@ -95,13 +95,12 @@ func test(ctx context.Context, o *pathcheck.Observation, link netlink.Link, asks
 var asking [2]sync.Mutex
 
 // ask sends requests to the MAC address that the host's own packets go to.
-func ask(o *pathcheck.Observation, link netlink.Link, count int) error {
+func ask(o *pathcheck.Observation, link netlink.Link, own netip.Prefix, count int) error {
 	attrs, via := link.Attrs(), o.Route.Gateway
 	turn := &asking[via.BitLen()/128]
 	turn.Lock()
 	defer turn.Unlock()
 	entry := neighbour.Cached(attrs.Index, via)
-	own := ownAddress(link, via)
 	q := neighbour.Question{Link: &net.Interface{Index: attrs.Index, HardwareAddr: attrs.HardwareAddr}, To: via,
 		From: own.Addr(), MACs: [][6]byte{entry.MAC, entry.MAC}, Size: o.Size, Every: pingInterval, Timeout: askTimeout}
 	if via.Is6() && !q.From.IsValid() {
@@ -129,14 +128,19 @@ func ask(o *pathcheck.Observation, link netlink.Link, count int) error {
 	return err
 }
 
-// ownAddress returns an address of a link for asking a gateway, preferably in its subnet, or the zero value.
-func ownAddress(link netlink.Link, via netip.Addr) (own netip.Prefix) {
+// ownAddress returns an address of a link for asking a gateway, preferably in its subnet, or the zero value. It takes
+// the oldest, because a request from a VIP would draw the clients away from a second owner.
+func ownAddress(link netlink.Link, via, vip netip.Addr) (own netip.Prefix) {
 	addrs, _ := netlink.AddrList(link, netlink.FAMILY_ALL) // an interrupted dump has most entries
+	if via.Is6() {
+		slices.Reverse(addrs)
+	}
 	for _, entry := range addrs {
-		p, _ := netip.ParsePrefix(entry.IPNet.String())
-		if p.Contains(via) {
+		switch p, _ := netip.ParsePrefix(entry.IPNet.String()); {
+		case p.Addr().Is6() != via.Is6() || p.Addr() == vip && vip.Is6():
+		case p.Contains(via):
 			return p
-		} else if p.Addr().Is6() == via.Is6() {
+		default:
 			own = cmp.Or(own, p)
 		}
 	}
@@ -158,14 +162,21 @@ func resolve(route *netlink.Route, named *pathcheck.Route) (link netlink.Link, e
 // Reaches reports whether a neighbour answers every one of a few pings.
 func Reaches(ctx context.Context, peer pathcheck.Route) bool {
 	const count = 5
-	replies, err := ping(ctx, peer, count, smallSize)
+	replies, err := ping(ctx, netip.Addr{}, peer, count, smallSize)
 	return err == nil && replies == count
 }
 
-func ping(ctx context.Context, r pathcheck.Route, count, size int) (replies int, err error) {
-	to := r.Gateway
-	if to.Is6() && to.IsLinkLocalUnicast() {
-		to = to.WithZone(r.Dev)
+// ping sends from an IPv6 address if it gets one. The kernel would choose the newest, which is a VIP.
+func ping(ctx context.Context, from netip.Addr, r pathcheck.Route, count, size int) (replies int, err error) {
+	zoned := func(a netip.Addr) netip.Addr {
+		if a.IsLinkLocalUnicast() {
+			return a.WithZone(r.Dev)
+		}
+		return a
 	}
-	return echo.Send(ctx, to, echo.Series{Count: count, Size: size, Every: pingInterval, Timeout: pingTimeout})
+	series := echo.Series{Count: count, Size: size, Every: pingInterval, Timeout: pingTimeout}
+	if from.Is6() {
+		series.From = zoned(from)
+	}
+	return echo.Send(ctx, zoned(r.Gateway), series)
 }

@@ -59,8 +59,8 @@ func Landmarks(c *config.Config) []netip.Addr {
 	return list
 }
 
-// routeFrom returns the route that the kernel chooses, in a form that works without the VIP's subnet and its
-// virtual interface. It has no Dst if there is none.
+// routeFrom returns the route that the kernel chooses, in a form that works without the VIP's subnet. It has no Dst
+// if there is none.
 func routeFrom(vip, to netip.Addr) netlink.Route {
 	options := &netlink.RouteGetOptions{SrcAddr: vip.AsSlice(), FIBMatch: true}
 	found, _ := netlink.RouteGetWithOptions(to.AsSlice(), options) // it fails without a route
@@ -73,10 +73,15 @@ func routeFrom(vip, to netip.Addr) netlink.Route {
 	if r.Gw != nil {
 		kept.Flags = unix.RTNH_F_ONLINK
 	}
-	if link := Port(r.LinkIndex); link != nil {
-		kept.LinkIndex = link.Attrs().Index
-	}
 	return kept
+}
+
+// onPort makes a route work without the VIP's virtual interface.
+func onPort(r netlink.Route) netlink.Route {
+	if link := Port(r.LinkIndex); link != nil {
+		r.LinkIndex = link.Attrs().Index
+	}
+	return r
 }
 
 // Port returns the interface with an index, or the parent of one with a virtual MAC address. It is nil if there is none.
@@ -93,7 +98,8 @@ func Port(index int) netlink.Link {
 	return link
 }
 
-// RoutesOf looks up the routes from a VIP that this host still has.
+// RoutesOf looks up the routes from a VIP that this host still has. The VIP's removal waits for it, so it makes no
+// request that needs the kernel's rtnl lock.
 func RoutesOf(vip netip.Addr, landmarks []netip.Addr) Routes {
 	routes := Routes{}
 	for _, to := range landmarks {
@@ -113,7 +119,7 @@ func (routes Routes) Keep(vip netip.Addr) (err error) {
 	var list []netlink.Route
 	hasChanged := false
 	for to, was := range routes {
-		now := routeFrom(vip, to)
+		was, now := onPort(was), onPort(routeFrom(vip, to))
 		now.Dst, now.Table = was.Dst, was.Table
 		list, hasChanged = append(list, was), hasChanged || !reflect.DeepEqual(now, was)
 	}

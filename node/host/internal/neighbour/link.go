@@ -17,6 +17,8 @@ const (
 	answerWait = 500 * time.Millisecond
 	// maxVIPs keeps a socket filter within the kernel's limits.
 	maxVIPs = 512
+	// The filter tells where a packet has arrived by the number of bytes that it passes.
+	fromLink, fromElsewhere = 1, 2
 )
 
 // Link is an interface to ask on.
@@ -57,20 +59,20 @@ func (l Link) Misses(host netip.Addr) bool {
 	return err == nil && len(senders) == 0
 }
 
-// Listen calls heard if an IP or ARP packet arrives on the link in time, or a packet for a VIP on any other. It also
+// Listen calls heard if an IP or ARP packet arrives on the link in time, or elsewhere a packet for a VIP. It also
 // does if it cannot listen. provoke runs once it listens.
-func (l Link) Listen(vips []netip.Addr, wait time.Duration, provoke, heard func()) {
+func (l Link) Listen(vips []netip.Addr, wait time.Duration, provoke func(), heard func(elsewhere bool)) {
 	filter, _ := bpf.Assemble(l.filter(vips)) // every instruction is valid
 	conn, err := packet.Listen(&net.Interface{}, packet.Datagram, unix.ETH_P_ALL, &packet.Config{Filter: filter})
 	if err != nil {
-		heard()
+		heard(false)
 		return
 	}
 	defer func() { _ = conn.Close() }()
 	_ = conn.SetReadDeadline(time.Now().Add(wait))
 	go provoke()
-	if _, _, err := conn.ReadFrom(make([]byte, 1)); err == nil {
-		heard()
+	if n, _, err := conn.ReadFrom(make([]byte, fromElsewhere)); err == nil {
+		heard(n == fromElsewhere)
 	}
 }
 
@@ -78,7 +80,7 @@ func (l Link) Listen(vips []netip.Addr, wait time.Duration, provoke, heard func(
 // hypervisor's MLD reports. A VIP is recognized by its last four bytes.
 func (l Link) filter(vips []netip.Addr) []bpf.Instruction {
 	const lastOfIPv4, lastOfIPv6 = 16, 36 // in the destination address
-	pass, drop := bpf.RetConstant{Val: 1}, bpf.RetConstant{}
+	drop := bpf.RetConstant{}
 	program := []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtType},
 		bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: unix.PACKET_BROADCAST, SkipTrue: 6}, // only PACKET_HOST is less
@@ -92,12 +94,17 @@ func (l Link) filter(vips []netip.Addr) []bpf.Instruction {
 		bpf.LoadAbsolute{Off: lastOfIPv6, Size: 4},
 		bpf.Jump{Skip: 1},
 		bpf.LoadAbsolute{Off: lastOfIPv4, Size: 4},
+		bpf.TAX{},
+		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(l.Index), SkipFalse: 1},
+		bpf.RetConstant{Val: fromLink},
+		bpf.TXA{},
 	}
 	for _, vip := range vips[:min(len(vips), maxVIPs)] {
 		last := vip.As16()
 		program = append(program,
-			bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(last[12:]), SkipFalse: 1}, pass)
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(last[12:]), SkipFalse: 1},
+			bpf.RetConstant{Val: fromElsewhere})
 	}
-	return append(program, bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(l.Index), SkipFalse: 1}, pass, drop)
+	return append(program, drop)
 }

@@ -1,7 +1,6 @@
 package releaser
 
 import (
-	"net/netip"
 	"runtime"
 	"time"
 
@@ -15,13 +14,10 @@ func (r *Releaser) scan(a stranded.Scan, targets *conntable.Targets) stranded.Sc
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	began, result := threadTime(), stranded.Scanned{Source: a.Source}
-	wanted := func(service, client netip.AddrPort) bool {
-		return a.Services.Has(service) && !stranded.IsTestPort(client.Port())
-	}
 	var err error
 	if a.Source == stranded.Sockets {
 		err = conntable.Sockets(a.Flows, func(s conntable.Socket, p *conntable.Progress) {
-			if local := s.Local(); wanted(local, s.Remote()) {
+			if local := s.Local(); a.Services.Has(local) {
 				c := stranded.ConnOf(local, s.Remote())
 				result.Add(c)
 				if p != nil {
@@ -32,7 +28,7 @@ func (r *Releaser) scan(a stranded.Scan, targets *conntable.Targets) stranded.Sc
 		r.remarks.failed(listingSockets, err)
 	} else {
 		err = conntable.Published(func(t conntable.Translated) {
-			if wanted(t.Service, t.Client) && targets.IsHere(t.Target.Addr()) {
+			if a.Services.Has(t.Service) && targets.IsHere(t.Target.Addr()) {
 				result.Add(stranded.ConnOf(t.Service, t.Client))
 			}
 		})

@@ -25,7 +25,9 @@ func (w *worker) askNeighbour(a node.AskNeighbour) {
 		}
 		l.Misses(a.Addr)
 	}
-	go l.Listen(a.VIPs, a.For, provoke, func() { w.loop.Post(node.Answered{Interface: a.Interface}) })
+	go l.Listen(a.VIPs, a.For, provoke, func(elsewhere bool) {
+		w.loop.Post(node.Answered{Interface: a.Interface, Elsewhere: elsewhere})
+	})
 }
 
 // askGateway waits for the answer outside the event loop.
