@@ -102,8 +102,10 @@ var layouts = []layout{
 	{name: "xmit-base", instances: oneInstance("eth0", usualVIP, "use_vmac\nvmac_xmit_base\n"+unicastPeers)},
 	{name: "ipv6", ipv6: true, director: ipv6Host, client: ipv6Host, gateway: ipv6Gateway,
 		instances: oneInstance("eth0", "fd02::240/64", ""), clients: nearAndFar("fd02::240")},
-	{name: "v6-heartbeat", ipv6: true, cards: []string{secondSwitch}, director: ipv6Host + secondAddress,
-		client: ipv6Host, gateway: ipv6Gateway, members: "10.0.1", only: regexp.MustCompile("/reboot-vrrp-port"),
+	{name: "v6-heartbeat", ipv6: true, cards: []string{secondSwitch},
+		// Random link-local addresses would decide between equal priorities.
+		director: ipv6Host + secondAddress + "ip address flush dev eth1 scope link; ip address add fe80::$N/64 dev eth1 nodad",
+		client:   ipv6Host, gateway: ipv6Gateway, members: "10.0.1", only: regexp.MustCompile("/reboot-vrrp-port"),
 		instances: oneInstance("eth1", "fd02::240/64 dev eth0", ""), clients: nearAndFar("fd02::240")},
 	// The kernel chooses the VIP as the source of nginx's requests to the other director.
 	{name: "v6-upstreams", ipv6: true, director: ipv6Host, client: ipv6Host, gateway: ipv6Gateway,
