@@ -384,7 +384,11 @@ func (m *Monitor) ipv6(mac [6]byte, b []byte) {
 		b[40:40+size]
 	if b[6] == neigh.ProtocolICMPv6 && len(payload) >= 24 &&
 		payload[0] == neigh.NeighbourAdvertisement && b[7] == 255 {
-		m.claim(netip.AddrFrom16([16]byte(payload[8:24])), mac, "neighbour advertisement")
+		what := "neighbour advertisement"
+		if !dst.IsMulticast() {
+			what = "ND reply"
+		}
+		m.claim(netip.AddrFrom16([16]byte(payload[8:24])), mac, what)
 		return
 	}
 	m.protocol(mac, src, dst, b[6], payload)

@@ -218,7 +218,7 @@ func (e *Elector) observeARP(ev event.Claimed) {
 		if s[0].mac != ev.MAC {
 			s[0] = arpSender{mac: ev.MAC}
 		}
-		if ev.What != "ARP reply" {
+		if !ev.IsReply() {
 			s[0].told = e.now
 		}
 		if ev.What != "ARP request" {

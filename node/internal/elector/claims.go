@@ -24,7 +24,7 @@ func (e *Elector) claimed(ev event.Claimed) {
 	for _, i := range e.instances {
 		// A new master announces from the virtual MAC address when it takes over. A reply from there comes
 		// from a killed router whose interface was left behind.
-		if i.m.State() != vrrp.Master || ev.MAC == i.virtualMAC() && ev.What != "ARP reply" {
+		if i.m.State() != vrrp.Master || ev.MAC == i.virtualMAC() && !ev.IsReply() {
 			continue
 		}
 		for _, v := range i.all {

@@ -107,7 +107,7 @@ func (i *instance) yieldOnAnnouncement(e *Elector, ev event.Claimed) bool {
 	}
 	otherHost := slices.ContainsFunc(e.routers.rows,
 		func(r *routerRow) bool { return r.known && r.sender == sender{i.key(), src} && r.MAC != ev.MAC })
-	if ev.What != "ARP reply" && !otherHost && e.now-i.host.announced >= vrrp.CrossingTime {
+	if !ev.IsReply() && !otherHost && e.now-i.host.announced >= vrrp.CrossingTime {
 		i.peers.Announced(src)
 		e.applyFindings()
 	}

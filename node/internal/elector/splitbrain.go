@@ -288,7 +288,7 @@ func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
 // may be dead and its fence may have missed the announcement. A standalone owner never answers a
 // better master that still sends adverts.
 func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
-	announcement := ev.What != "ARP reply"
+	announcement := !ev.IsReply()
 	switch {
 	case i.m.Advertised() < i.m.Priority(): // it is isolated, and about to yield
 		return false

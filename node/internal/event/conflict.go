@@ -26,14 +26,17 @@ type Heard struct {
 // RefreshHeard asks for a Heard with the next advert on an interface, without waiting for HeardEvery.
 type RefreshHeard struct{ Interface string }
 
-// Claimed reports an ARP packet or unsolicited neighbour advertisement in which another host claims one of
+// Claimed reports an ARP packet or a neighbour advertisement in which another host claims one of
 // this director's VIPs.
 type Claimed struct {
 	Interface string
 	Addr      netip.Addr
 	MAC       [6]byte
-	What      string // "ARP request", "ARP reply", "neighbour advertisement"
+	What      string // "ARP request", "ARP reply", "neighbour advertisement", "ND reply"
 }
+
+// IsReply reports whether the claim went to this host alone, so that it has moved no clients.
+func (c Claimed) IsReply() bool { return c.What == "ARP reply" || c.What == "ND reply" }
 
 // Looped reports an incoming frame with this host's own MAC address.
 type Looped struct {

@@ -247,8 +247,11 @@ func (k *Kernel) Announce(n *NIC, a netip.Addr) { k.Transmit(n, k.net.build.Anno
 // Probe asks who has an address, as duplicate address detection does (RFC 5227 1.1, RFC 4862 5.4.2).
 func (k *Kernel) Probe(n *NIC, a netip.Addr) {
 	if a.Is6() {
-		group := wire.SolicitedNode(a)
-		k.Transmit(n, k.net.build.ND(wire.MulticastMAC(group), n.MAC, netip.IPv6Unspecified(), group, wire.ND{Target: a}))
+		group, from, nd := wire.SolicitedNode(a), n.MAC.LinkLocal(), wire.ND{Target: a, MAC: n.MAC}
+		if isVirtual := [3]byte(n.MAC[:]) == [3]byte{0, 0, 0x5e}; isVirtual {
+			from, nd.MAC = netip.IPv6Unspecified(), wire.MAC{}
+		}
+		k.Transmit(n, k.net.build.ND(wire.MulticastMAC(group), n.MAC, from, group, nd))
 		return
 	}
 	k.Transmit(n, k.net.build.ARP(wire.Broadcast, n.MAC,
@@ -282,10 +285,12 @@ func (k *Kernel) inputNA(n *NIC, nd wire.ND) {
 	if k.Local(nd.Target) {
 		k.drops["nd: local address announced by another host"]++
 	}
+	what := "ND reply"
 	if !nd.Solicited {
+		what = "neighbour advertisement"
 		k.inputAnnouncement(nd.Target)
 	}
-	k.user.Claimed(n, nd.Target, nd.MAC, "neighbour advertisement")
+	k.user.Claimed(n, nd.Target, nd.MAC, what)
 	e := n.neigh[nd.Target]
 	if e == nil || k.Local(nd.Target) || nd.MAC == (wire.MAC{}) {
 		return

@@ -3,6 +3,7 @@ package neigh
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"strings"
@@ -15,8 +16,9 @@ import (
 // packet socket blocks in the kernel, so with one socket for each of hundreds of interfaces a killed
 // worker would take seconds to exit. The zero value is ready, and opens the socket on first use.
 type Sender struct {
-	fd     int
-	opened bool
+	fd        int
+	opened    bool
+	linkLocal map[int]netip.Addr // by interface; an outdated one still gets its reply
 }
 
 // sendTimeout limits how long a frame waits for room in a full device queue.
@@ -53,15 +55,38 @@ func (s *Sender) AnnounceTakeover(p Target) error {
 	return s.send(takeoverFrame(p.MAC[:], p.Key.Addr), nil, p)
 }
 
-// Probe sends an ARP probe or a duplicate address solicitation. Every other host that has the address
-// replies, and no neighbour cache changes.
+// Probe sends an ARP probe or a neighbour solicitation. Every other host that has the address replies.
+// The reply to a duplicate address solicitation goes to all nodes, and draws the clients. So that kind is left for a
+// virtual MAC address, which the other host may have too, and for an interface without a link-local address.
 func (s *Sender) Probe(p Target) error {
 	if p.Key.Addr.Is4() {
 		frame, err := RequestAt([6]byte{}, p.MAC[:], netip.IPv4Unspecified(), p.Key.Addr) // RFC 5227 1.1
 		return s.send(frame, err, p)
 	}
+	if isVirtual := [3]byte(p.MAC[:]) == [3]byte{0, 0, 0x5e}; !isVirtual {
+		if from := s.linkLocalOf(p.Index); from.IsValid() && from != p.Key.Addr {
+			frame, err := SolicitationAt([6]byte{}, p.MAC[:], from, p.Key.Addr)
+			return s.send(frame, err, p)
+		}
+	}
 	frame, err := solicitationFrame(p.MAC[:], p.Key.Addr)
 	return s.send(frame, err, p)
+}
+
+// linkLocalOf returns an interface's oldest link-local address, which is no VIP, or the zero value.
+func (s *Sender) linkLocalOf(index int) netip.Addr {
+	if s.linkLocal == nil {
+		s.linkLocal = map[int]netip.Addr{}
+	}
+	if !s.linkLocal[index].IsValid() {
+		addrs, _ := (&net.Interface{Index: index}).Addrs() // the newest is first
+		for _, a := range addrs {
+			if p, _ := netip.ParsePrefix(a.String()); p.Addr().Is6() && p.Addr().IsLinkLocalUnicast() {
+				s.linkLocal[index] = p.Addr()
+			}
+		}
+	}
+	return s.linkLocal[index]
 }
 
 func (s *Sender) send(frame []byte, err error, p Target) error {
