@@ -82,11 +82,11 @@ func shuffleCells(cells []layoutCell, seed uint64) {
 	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(cells), func(i, j int) { cells[i], cells[j] = cells[j], cells[i] })
 }
 
-// regressedCells are those in which 0.12.0 failed its clients.
+// regressedCells are those in which a release or a commit has failed its clients.
 var regressedCells = []string{
 	"vrrp-net/equal/power", "vrrp-net/weighted/reboot-backup", "unicast/plain/table-full", "long-arp/equal/switch",
 	"policy-routes/nginx/move", "onlink/nginx/move", "two-cards/nginx/move", "kube-proxy/nginx/move",
-	"v6-upstreams/nginx/move",
+	"v6-upstreams/nginx/move", "flat/nopreempt/mute", "v6-heartbeat/nopreempt/reboot-vrrp-port",
 }
 
 // The cells that have failed once do not wait for a sample to take them.
