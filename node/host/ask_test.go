@@ -24,8 +24,8 @@ func TestAsk(t *testing.T) {
 			" virtual_ipaddress_excluded {\n 2001:db8::100/64\n }\n}\n"), 0o600))
 	log := runDirector(t, path)
 	for what, want := range map[string]string{
-		"ARP reply":               "claims this director's VIP 10.9.0.100 on v0 (seen in its ARP reply)",
-		"neighbour advertisement": "claims this director's VIP 2001:db8::100 on v0 (seen in its neighbour advertisement)",
+		"ARP reply": "claims this director's VIP 10.9.0.100 on v0 (seen in its ARP reply)",
+		"ND reply":  "claims this director's VIP 2001:db8::100 on v0 (seen in its ND reply)",
 	} {
 		hosttest.Eventually(t, 15*time.Second, func() bool {
 			return strings.Contains(log.String(), "02:00:00:00:00:02 "+want)
