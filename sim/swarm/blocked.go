@@ -148,7 +148,8 @@ func (g blocked) lossyReturn() {
 	g.run(25 * time.Second)
 }
 
-// switchReboots takes the carrier from all ports, blocks them, and opens them within a few seconds. The owner keeps the VIP.
+// switchReboots takes the carrier from all ports, blocks them, and opens them within a few seconds.
+// The owner keeps the VIP.
 func (g blocked) switchReboots() {
 	block := g.between(10*time.Second, 20*time.Second)
 	spread := []time.Duration{time.Second / 4, 6 * time.Second}[g.below(2)]

@@ -316,8 +316,9 @@ func (i *instance) cannotServe(e *Elector) bool {
 	return i.m.SendFailure() != "" || i.fitness(e).Host.Len() > 0
 }
 
-// inElection reports whether another router's advert was accepted just now, this owner's own announcements after the takeover are not over yet, or its last advert is so
-// recent that an announcement is probably a better master's answer to it.
+// inElection reports whether another router's advert was accepted just now, this owner's own
+// announcements after the takeover are not over yet, or its last advert is so recent that an
+// announcement is probably a better master's answer to it.
 func (i *instance) inElection(e *Elector) bool {
 	return i.peers.HearsRouter(e.now) || e.now-i.last.at < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V ||
 		e.now-i.peers.LastSent() < i.cfg.AdvertInt.V/20

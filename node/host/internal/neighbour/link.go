@@ -59,8 +59,8 @@ func (l Link) Misses(host netip.Addr) bool {
 	return err == nil && len(senders) == 0
 }
 
-// Listen calls heard if an IP or ARP packet arrives on the link in time, or elsewhere a packet for a VIP. It also
-// does if it cannot listen. provoke runs once it listens.
+// Listen calls heard if an IP or ARP packet arrives on the link in time, or a packet for a VIP
+// on another interface. It also does if it cannot listen. provoke runs once it listens.
 func (l Link) Listen(vips []netip.Addr, wait time.Duration, provoke func(), heard func(elsewhere bool)) {
 	filter, _ := bpf.Assemble(l.filter(vips)) // every instruction is valid
 	conn, err := packet.Listen(&net.Interface{}, packet.Datagram, unix.ETH_P_ALL, &packet.Config{Filter: filter})

@@ -145,7 +145,7 @@ func (p *prober) expect(targets []target) {
 	}
 }
 
-// probe asks without a sender's address. A frame that cannot be sent is lost, like any other.
+// probe asks without updating a cache entry of a VIP. A frame that cannot be sent is lost, like any other.
 func (p *prober) probe(t target) {
 	a := t.port.link.Attrs()
 	key := neigh.Address{Dev: a.Name, Addr: t.addr}
